@@ -16,7 +16,7 @@ from typing import Any
 from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.replicated import Replicated
 from impl.errors import ClientError, Stopped, TooLarge
-from impl.testing.checks.recovery import RECOVERY_S, agree
+from impl.testing.checks.recovery import RECOVERY_S, agree, check_quiet
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.objects.call_history import CallHistory, UserCall
 from impl.testing.objects.plain_objects import PlainObject
@@ -66,7 +66,7 @@ class ConcurrentUse:
             node.flags["request_timeout"] = f"{REQUEST_TIMEOUT_S}s"
         await cluster.start()
         for node in cluster.nodes:
-            self._background.start(self._repeat(node, partial(self._read, node), 0.3))
+            self._background.start(self._repeat(node, partial(self._race_reads, node), 0.6))
             for name in self._locks.names:
                 self._background.start(self._repeat(node, partial(self._locks.use, name), 0.05))
         for _ in range(FAULTS_PER_EXAMPLE):
@@ -78,6 +78,7 @@ class ConcurrentUse:
         except TimeoutError:
             raise AssertionError("a call, a read or a wait for a lock never ends") from None
         await agree(cluster.loop, cluster.nodes)
+        await check_quiet(cluster.loop, cluster.nodes)
         await self._stop_amid_calls(self._random.choice(cluster.nodes))
         await cluster.start()
         self._history.check()
@@ -103,6 +104,10 @@ class ConcurrentUse:
                 self._call_within(lasts_s, node)
             await asyncio.sleep(lasts_s)
             self._cut_off = None
+            if fault in ("partition", "isolate") and random.random() < 0.4:
+                self.faults.append(f"{victim} is restarted gracefully meanwhile")
+                await victim.stop()
+                victim.start()
 
     async def _stop_amid_calls(self, victim: ObjectNode[Any]) -> None:
         """Stop a member of a healed cluster gracefully. Every call that has begun must complete."""
@@ -145,6 +150,13 @@ class ConcurrentUse:
             await _in(node, use)
             await asyncio.sleep(self._random.uniform(0, 2 * pause_s))
 
+    async def _race_reads(self, node: ObjectNode[Any], _: object) -> None:
+        """Begin overlapping reads at a member, while a call at any member commits."""
+        self._call_within(0, self._random.choice(self._cluster.nodes))
+        for _ in range(3):
+            await asyncio.sleep(self._random.uniform(0, 0.004))
+            self._background.start(_in(node, partial(self._read, node)))
+
     async def _read(self, node: ObjectNode[Any], own: Replicated[Any]) -> None:
         cut_off, latest = self._cut_off, self._history.last_index
         with suppress(TimeoutError):
@@ -168,10 +180,11 @@ async def _with_until(own: Replicated[Any]) -> int:
 
 
 async def _with_backup(own: Replicated[Any]) -> int:
-    file = own._settings.data_dir.with_name("backup")
-    file.unlink(missing_ok=True)
+    file = own._settings.data_dir.with_name(f"backup-{own.node.clock.now()}")
     await own.backup(file)
-    return verify(file).about.index
+    index = verify(file).about.index
+    file.unlink()
+    return index
 
 
 READS = *3 * (_with_read, _with_until), _with_backup

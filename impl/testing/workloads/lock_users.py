@@ -6,9 +6,10 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import count
 from random import Random
 
-from impl.errors import LockLost
+from impl.errors import ClientError, LockLost
 from impl.locks import Lease, Locks, make_lock_request
 from impl.testing.simulator.network import name_of
 from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
@@ -43,18 +44,18 @@ class LockUsers:
     ) -> None:
         self._random, self._is_over, self._report = random, is_over, report
         self._holders: list[_Holder] = []
+        self._numbers = count(1)
 
     async def use(self, name: str, locks: Locks) -> None:
         """Wait for a lock, perhaps not for long, and hold it for a while."""
-        # The usual label has the process ID, whose length would change the course of an example.
-        request = make_lock_request(name, LIMITS[name], TTL_S, "a test")
+        request = make_lock_request(name, LIMITS[name], TTL_S, f"candidate {next(self._numbers)}")
         with suppress(TimeoutError, LockLost):
             async with locks._hold(request, self._random.choice([None, None, 0.3])) as lease:
                 self._check_entry(lease)
                 self._holders.append(holder := _Holder(lease, CURRENT_MACHINE.get()))
-                await self._hold(holder, locks)
+                await self._hold(holder, locks, request.label)
 
-    async def _hold(self, holder: _Holder, locks: Locks) -> None:
+    async def _hold(self, holder: _Holder, locks: Locks, label: str) -> None:
         """Stay in the block, which may be cancelled only once the lease has run out."""
         now, lease = asyncio.get_running_loop().time, holder.lease
         leaves_at, relies_until = now() + self._random.choice(HOLDS_S), 0.0
@@ -62,12 +63,20 @@ class LockUsers:
             while now() < leaves_at and not self._is_over():
                 relies_until = now() + lease.remaining_s
                 await asyncio.sleep(POLL_S)
+                if LIMITS[lease.name] == 1 and self._random.random() < 0.3:
+                    await self._check_leader(lease, locks, label)
         except asyncio.CancelledError:
             if relies_until - now() > POLL_S and not locks._is_giving_up:
                 self._report(f"the {lease.name} is taken from {name_of(holder.machine)} early")
             raise
         finally:
             holder.has_left = True
+
+    async def _check_leader(self, lease: Lease, locks: Locks, label: str) -> None:
+        with suppress(ClientError):
+            leader = await locks.leader(lease.name)
+            if lease.remaining_s and leader != label:
+                self._report(f"the {lease.name} names {leader} although {label} holds it")
 
     def _check_entry(self, lease: Lease) -> None:
         earlier = [holder for holder in self._holders if holder.lease.name == lease.name]
