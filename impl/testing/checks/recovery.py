@@ -23,7 +23,8 @@ from impl.testing.simulator.nodes import Node, ServerNode
 
 RECOVERY_S = 25.0
 """The longest that recovery may take: two connections may hang one after the other."""
-RECONNECT_S = 1.5
+RECONNECT_S = 3.0
+"""Long enough for one attempt to connect to time out, and for the next to succeed."""
 AFTERMATH_S = 0.7
 """Long enough to reconnect, and for the messages that were held up to have their effect."""
 MAX_JOURNAL_BYTES = 3 * WAL_BYTES

@@ -23,6 +23,8 @@ from impl.testing.workloads.requests import Error, Request, Words, name_of
 Place = tuple[int, bytes]
 """A database and a key."""
 Change = dict[Place, Record | None]
+SEE_EXPIRED_KEYS = b"DBSIZE", b"REVISION"
+"""These count an expired key until it is removed, or count its removal."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -80,7 +82,11 @@ class Reference:
         if request.ending in ("discard", "mistake"):
             yield Outcome(b"OK" if request.ending == "discard" else Error("EXECABORT"), {})
             return
-        self._load(version, time_ms)
+        # The reference must not rely on the store's way of hiding the keys that have expired.
+        records = version.records
+        if not any(words[0] in SEE_EXPIRED_KEYS for words in request.commands):
+            records = {at: record for at in records if (record := version.live(at, time_ms))}
+        self._load(records, version, time_ms)
         replies: list[object] = []
         meets_limit = request.ending == "limit"
         for words in request.commands:
@@ -108,11 +114,10 @@ class Reference:
         elif may_be_accepted:
             yield Outcome(replies[0] if request.kind == "command" else replies, change)
 
-    def _load(self, version: Version, time_ms: int) -> None:
+    def _load(self, records: Mapping[Place, Record], version: Version, time_ms: int) -> None:
         """Undo the last request, and replace the records in which the versions differ."""
-        old, new = self._loaded, version.records
-        if old is not new:
-            self._touched.update(at for at in {**old, **new} if old.get(at) is not new.get(at))
+        old, new = self._loaded, records
+        self._touched.update(at for at in {**old, **new} if old.get(at) is not new.get(at))
         for database, key in self._touched:
             self._store.database(database).load(key, new.get((database, key)))
         for database in {*DATABASES, *(database for database, _ in self._touched)}:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import starmap
+from math import inf
 
 from impl.consensus.membership.address_book import WithAddresses
 from impl.machine import Result
-from impl.store.data.database import EXPIRY_BYTES, Record
+from impl.store.data.database import EXPIRY_BYTES
 from impl.store.data.revisions import Event
 from impl.store.data.store import KeyValueStore
 from impl.testing.checks.reference import Place, Version, size_of
@@ -51,6 +53,16 @@ class Versions(list[Version]):
     def _apply(self, index: int, time_ms: int, commands: Sequence[bytes]) -> None:
         self._index = index
         self._machine.apply(time_ms, commands)
+        self._check_summaries()
+
+    def _check_summaries(self) -> None:
+        """Check what the store keeps about all of its keys, and what the reference relies on."""
+        deadlines = [record.expires_at for record in self._records.values() if record.expires_at]
+        used = sum(starmap(size_of, self._records.items())) + EXPIRY_BYTES * len(deadlines)
+        counted, due = self.store.used_bytes, self.store.next_due()
+        assert counted == used, f"the quota is miscounted: {counted} bytes instead of {used}"
+        first = min(deadlines, default=inf)
+        assert (due or inf) <= first, f"an expiry is overlooked: {first} precedes {due}"
 
     def _apply_one_by_one(
         self, apply: Callable[..., list[Result]], time_ms: int, commands: Sequence[bytes]
@@ -73,16 +85,8 @@ class Versions(list[Version]):
             changed = {at: store.database(at[0]).records.get(at[1]) for at in self._changed}
             self._records = {at: new for at, new in (self._records | changed).items() if new}
             self._changed.clear()
-        expected_bytes = sum(map(_bytes_of, self._records.items()))
-        assert store.used_bytes == expected_bytes, (
-            f"the quota counts {store.used_bytes} bytes, and the keys have {expected_bytes}"
-        )
         add = partial(Version, self._records, self._index, timeline.time_ms, timeline.skew_ms)
         self.append(add(timeline.revision, store.used_bytes))
-
-
-def _bytes_of(item: tuple[Place, Record]) -> int:
-    return size_of(*item) + (EXPIRY_BYTES if item[1].expires_at else 0)
 
 
 class _Announced(list[bytes]):

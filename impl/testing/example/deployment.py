@@ -17,6 +17,7 @@ from impl.testing.faults.points import Place
 from impl.testing.monitors.versions import EarlierVersions
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.names import DOMAIN
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.simulator.simulation import Simulation
 from spec.events import PersistEntries, PersistTermAndVote
@@ -37,6 +38,7 @@ class Deployment:
     """How an empty node knows its cluster; or "cluster ID"; or "none", to join any caller."""
     tls: bool = False
     host_names: bool = False
+    """If so, a node also gets a new IP address at some of its starts, as a pod does."""
     wire_version: int | None = None
     """An earlier version, which some initial members speak until a restart upgrades them."""
     real_threads: bool = False
@@ -120,9 +122,15 @@ class Installer:
         node.authority = "authority" if self._deployment.tls else None
         node.script_s = self._deployment.script_s
         node.before_start.append(self._pin_cluster_id)
+        node.before_start.append(self._renumber)
         node.on_start.append(lambda _: self._choose_version(node))
         if self._deployment.invitation == "none" and node.flags["join"] == "true":
             node.flags["members"] = node.flags["members"].split(",")[-1]
+
+    def _renumber(self, node: Node) -> None:
+        has_name = self._deployment.host_names and node in self._operator.nodes
+        if has_name and self._loop.random.random() < 0.5:
+            self._loop.names.renumber(f"{node}{DOMAIN}")
 
     def _pin_cluster_id(self, node: Node) -> None:
         if self._cluster_id and "cluster" not in node.flags and node in self._operator.nodes:

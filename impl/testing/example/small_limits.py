@@ -15,10 +15,12 @@ ALWAYS: dict[str, list[float]] = {
     "node.compaction.entries": [60, 20, 6],
     "node.compaction.trailing_entries": [10, 3, 0],
     "node.compaction.piece_bytes": [100_000, 400, 100],
+    "node.compaction.slice_s": [0.002, 0, 0, 0],  # virtual time stands still within a slice
+    "node.compaction.turn_s": [0, 0.003, 0.02, 0.1],
     "node.unchecked_bytes": [0],  # as much less as the quota is
     "wal_bytes": [128 << 10, 32 << 10],
 }
-"""The limits that are never as in production, by their path in ``ServerLimits``.
+"""The limits that every example draws, by their path in ``ServerLimits``.
 
 The first value is the one that a limit has unless it is given.
 """
@@ -37,8 +39,6 @@ SOMETIMES: dict[str, list[float]] = {
     "node.compaction.max_bytes": [4000],
     "node.compaction.pieces": [1, 3],
     "node.compaction.pause_s": [0.3],
-    "node.compaction.slice_s": [0],  # virtual time stands still within a slice
-    "node.compaction.turn_s": [0.003, 0.02, 0.1],
     "node.compaction.lost_after_s": [0.02, 0.1],
     "peers.queued_bytes": [20_000],
     "peers.connections": [16],

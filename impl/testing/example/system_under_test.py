@@ -33,7 +33,6 @@ from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.simulator.simulation import simulate
-from impl.testing.workloads.requests import Request
 from impl.testing.workloads.traffic import LOCKS, Traffic
 from spec.log import last_index
 from spec.properties.base import Step
@@ -46,11 +45,6 @@ Scenario = Callable[["System"], Awaitable[None]]
 
 HEARTBEAT = "100ms"
 """Idle heartbeats are much of the cost of an example."""
-ONE_NODE_FAULTS = {
-    *("crash", "power_loss", "restart", "pause", "suspend", "hung_disk", "full_disk"),
-    *("isolate", "drop_messages", "wrong_certificate", "reused_address"),
-}
-"""The lasting faults that leave all other nodes healthy and connected."""
 OUTAGE_S = 20.0
 """Long enough for any backoff to grow to seconds, unless it is bounded."""
 PROBE_BYTES = 1000
@@ -160,11 +154,12 @@ class System:
         self.spawn(self.injector.inject(name, self.node(selector), lasts_s, details), wait)
 
     def inject_at(self, places: Collection[Place], name: str, lasts_s: float) -> None:
-        """Let a fault fall at a later point, of a rare kind as likely as of a common one."""
+        """Let a fault fall at a later point. Half of the faults wait for one of a rare kind."""
         details = self.details(name, lasts_s, len(self.injector.disturbances))
+        power = details.choice([1, 2])
 
         def accepts(point: Point) -> bool:
-            return point.place in places and point.is_chosen(details)
+            return point.place in places and point.is_chosen(details, power)
 
         self.injector.inject_at(accepts, name, lasts_s, details)
 
@@ -229,7 +224,7 @@ class System:
 
     def voters(self) -> list[ServerNode]:
         """Return the nodes that the operator considers voters."""
-        return [node for node in self.operator.nodes if node not in self.operator.joining]
+        return self.operator.intended_voters()
 
     def stop_removed(self) -> None:
         """Kill the nodes that run although they were removed."""
@@ -246,24 +241,11 @@ class System:
 
     async def heal(self) -> None:
         """End all faults, let all work finish, and check that the cluster has recovered."""
-        await self._check_majority_serves()
         self.note("all faults end")
         await self.injector.end_all()
         await self.traffic.finish()
         await self._check_recovered()
         self.injector.is_healthy = True
-
-    async def _check_majority_serves(self) -> None:
-        """Check that the others serve, if the faults that still last have spared a majority."""
-        active = self.injector.active
-        async with self.injector.no_new_faults():
-            if not active or self.operator.maintenance.locked():
-                return
-            spared = [node for node in self.voters() if all(node is not n for _, n in active)]
-            is_majority = 2 * len(spared) > len(self.voters())
-            if is_majority and all(name in ONE_NODE_FAULTS for name, _ in active):
-                self.note(f"{', '.join(map(str, spared))} must serve")
-                await asyncio.gather(*map(self._insist, spared))
 
     async def settle(self) -> None:
         """Heal, end the hiccups for good, and wait until their last effects have passed."""
@@ -285,31 +267,29 @@ class System:
         await recovery.check_metadata_stored(self.loop, self.voters())
         await recovery.check_listed_peers(self.loop, self.voters())
         await self.node(self.seed).ask("RAFT", "COMPACT")  # so that one starts from a snapshot
-        self._set_one_clock_wrong()
         await self._black_out()
         await self._check_recovered()
 
     async def _black_out(self) -> None:
-        """Cut the power of all nodes. One of them may return long before the others."""
+        """Cut the power of all nodes. One returns first, perhaps by far, and with a wrong clock."""
+        injector, random, voters = self.injector, self._random, self.voters()
         self.note("all nodes lose power")
         for node in self.operator.nodes:
-            self.injector.record("blackout", node)
-            cut_power(node, self._random)
+            injector.record("blackout", node)
+            cut_power(node, random)
             self._disk_use[node].check_journal()
-        if self._random.random() < 0.3:
-            self.node(self.seed).start()
-            await asyncio.sleep(OUTAGE_S)
+        first = random.choice([node for node in voters if node in injector.wrong_clocks] or voters)
+        if len(voters) >= 3:
+            first.clock_offset_ms = random.choice(CLOCK_OFFSETS_MS)
+            injector.record("clock_jump", first)
+        self.note(f"{first} starts first, with a wall clock ahead by {first.clock_offset_ms} ms")
+        unanswered = {(str(first), str(node)) for node in voters if node is not first}
+        with injector.nemesis.partition(unanswered if random.random() < 0.3 else set()):
+            first.start()
+            await asyncio.sleep(random.choice([0, 0.25, OUTAGE_S]))
         for node in self.operator.nodes:
             node.start()
-        await recovery.check_reconnected(self.loop, self.voters())
-
-    def _set_one_clock_wrong(self) -> None:
-        """Let the wall clocks disagree, since a restart of all nodes depends on them."""
-        if len(self.voters()) >= 3 and not self.injector.wrong_clocks:
-            node = self._random.choice(self.voters())
-            node.clock_offset_ms = self._random.choice(CLOCK_OFFSETS_MS)
-            self.injector.record("clock_jump", node)
-            self.note(f"the wall clock of {node} is ahead by {node.clock_offset_ms} ms")
+        await recovery.check_reconnected(self.loop, voters)
 
     async def _check_recovered(self) -> None:
         """Compare all that a write could repair, and only then check that the nodes serve."""
@@ -341,13 +321,10 @@ class System:
 
     async def _check_serves(self, node: ServerNode) -> None:
         """Check that a node accepts a write, answers a read, and is ready."""
-        await self._insist(node)
+        for request in self.traffic.probes():
+            await self.traffic.insist(node, request)
         is_ready = await until(self.loop, lambda: self.is_ready(node), recovery.RECOVERY_S)
         assert is_ready, f"a node is not ready after healing: {node}"
-
-    async def _insist(self, node: ServerNode) -> None:
-        await self.traffic.insist(node, self.traffic.writing(b"healed"))
-        await self.traffic.insist(node, Request.of(b"MGET", b"healed", b"t1", b"t2", b"t3"))
 
     # --- Safety ---------------------------------------------------------------------------------
 

@@ -37,7 +37,7 @@ class Nemesis:
 
     def idle(self, part: str) -> list[Node]:
         """Return the running voters that have no fault in ``part``, such as their disk."""
-        voters = [node for node in self.cluster.nodes if node not in self.cluster.joining]
+        voters = self.cluster.intended_voters()
         return [node for node in voters if node.task and (node, part) not in self.busy]
 
     @asynccontextmanager

@@ -8,6 +8,7 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from random import Random
 
+from impl.testing.checks.recovery import RECOVERY_S
 from impl.testing.example.situations import Situation, Situations
 from impl.testing.example.timeline import Timeline
 from impl.testing.faults.catalog import (
@@ -22,6 +23,7 @@ from impl.testing.simulator.background import Background, until
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.workloads.traffic import Traffic
+from spec.log import last_index
 
 LAST_CHANCE_S = 0.7
 ONSET_S = 0.01
@@ -32,6 +34,13 @@ REACTION_S = 0, 0.003, 0.006
 """The delays after a step: before the write that it causes, during it, and just after it."""
 STALLS_S = 0.15, 0.5, 1.2
 """They outlast a heartbeat, an election timeout and a request."""
+AFTER_LOAD_S = 2.0
+"""How long hiccups go on after the load, while nodes catch up. Then the cluster can recover."""
+OF_ONE_NODE = {
+    *("crash", "power_loss", "restart", "pause", "suspend", "hung_disk", "full_disk"),
+    *("isolate", "drop_messages", "wrong_certificate", "reused_address"),
+}
+"""The lasting faults that leave all other nodes healthy and connected."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -74,6 +83,9 @@ class Injector:
         """The kinds of fault and procedure that there have been."""
         self.wrong_clocks: set[Node] = set()
         self._waiting: list[_Waiting] = []
+        self._hiccups_until = cluster.loop.now + AFTER_LOAD_S
+        self._is_outlasting = False
+        """Whether a fault now lasts until the other nodes have served."""
         self.points = Points(cluster, situations)
         self.points.listeners.append(self._on_point)
 
@@ -99,6 +111,8 @@ class Injector:
         leader = max(self._leaders(), key=lambda node: node.raft.server.current_term)
         self._background.start(self._traffic.burst(leader, details.randint(3, 12)))
         await asyncio.sleep(details.uniform(0, 0.02))
+        if details.random() < 0.6:
+            await self._until_replicating(leader)
         if not self._can_inject(name, leader):
             return
         async with self._active(name, leader, details):
@@ -109,6 +123,15 @@ class Injector:
                     await self._traffic.burst(successor, details.choice([0, 4, 12]))
                     with suppress(TimeoutError):
                         await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
+
+    async def _until_replicating(self, leader: ServerNode) -> None:
+        """Wait briefly until a follower has an entry that its leader has not committed."""
+        followers = [node for node in self._cluster.others(leader) if node.task]
+        for _ in range(50):
+            committed = leader.raft.server.commit_index
+            if any(last_index(node.raft.server.log) > committed for node in followers):
+                return
+            await asyncio.sleep(0.0005)
 
     def _leaders(self) -> list[ServerNode]:
         return [node for node in self._cluster.nodes if node.leads]
@@ -122,8 +145,11 @@ class Injector:
         self._waiting.append(_Waiting(name, lasts_s, details, accepts))
 
     def _on_point(self, point: Point) -> None:
-        node = point.node
-        if point.place in self.hiccups and not self.is_suspended and point.is_chosen(self._random):
+        node, now = point.node, self._cluster.loop.now
+        if self._traffic.is_busy and not self._is_outlasting:
+            self._hiccups_until = now + AFTER_LOAD_S
+        is_flaky = point.place in self.hiccups and now < self._hiccups_until
+        if is_flaky and not self.is_suspended and point.is_chosen(self._random):
             self._hiccup(point)
         for waiting in self._waiting:
             if waiting.accepts(point) and self._can_inject(waiting.name, node):
@@ -198,6 +224,30 @@ class Injector:
             self._background.start(self._jump_clock(self._cluster.nodes[0], details))
         async with self._active(name, node, details):
             await self._background.sleep(lasts_s)
+            is_long = lasts_s > ELECTION_S or details.random() < 0.3
+            if is_long and name in OF_ONE_NODE and not self._is_outlasting:
+                self._is_outlasting = True
+                await self._await_service_without(node)
+                self._is_outlasting = False
+
+    async def _await_service_without(self, failed: Node) -> None:
+        """Check that the other voters serve once their own faults end, unless the operator acts."""
+        cluster, traffic, loop = self._cluster, self._traffic, self._cluster.loop
+        voters = cluster.intended_voters()
+        due = [(node, probe) for node in voters if node is not failed for probe in traffic.probes()]
+        deadline = loop.now + RECOVERY_S
+        while due and len(voters) >= 3 and not cluster.maintenance.locked():
+            if voters != cluster.intended_voters():
+                return
+            if len(self.active) > 1:
+                deadline = loop.now + RECOVERY_S
+            elif await traffic.request(*due[-1]):
+                due.pop()
+                continue
+            assert loop.now < deadline, (
+                f"{due[-1][0]} does not serve while only {failed} has failed"
+            )
+            await asyncio.sleep(0.1)
 
     async def _jump_clock(self, node: Node, details: Random) -> None:
         await self._background.sleep(details.uniform(0, ELECTION_S / 2))
@@ -222,15 +272,6 @@ class Injector:
             self.wrong_clocks.add(node)
         if name == "restart":
             self._situations.reach(Situation.GRACEFUL_STOP)
-
-    @asynccontextmanager
-    async def no_new_faults(self) -> AsyncIterator[None]:
-        """Let no fault fall at a point during the block."""
-        before = self._waiting, self.hiccups
-        self._waiting, self.hiccups = [], set()
-        await asyncio.sleep(ONSET_S)  # for those that have fallen already
-        yield
-        self._waiting, self.hiccups = before
 
     async def end_all(self) -> None:
         """End all faults. Those that wait for a point get a last chance as the others end."""

@@ -8,6 +8,7 @@ often as the thousand heartbeats around it, and needs no list of the places that
 
 from __future__ import annotations
 
+import math
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -32,7 +33,7 @@ class Place(StrEnum):
     JOB = "job"
 
 
-FIRST_CHANCE = {Place.FILE: 0.15, Place.MESSAGE: 0.4, Place.STEP: 0.5, Place.JOB: 0.25}
+FIRST_CHANCE = {Place.FILE: 0.15, Place.MESSAGE: 0.3, Place.STEP: 0.5, Place.JOB: 0.25}
 """The chance of the first point of a kind. File operations have the most kinds."""
 NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
 """The parts in which the names of two files of one kind differ."""
@@ -45,11 +46,12 @@ class Point(NamedTuple):
     node: Node
     what: str
     """For example "sends Forward", or the name of a ``Situation``."""
-    chance: float
+    number: int
+    """Its position among the points of its kind, from 1."""
 
-    def is_chosen(self, random: Random) -> bool:
-        """Draw whether something happens here."""
-        return random.random() < self.chance
+    def is_chosen(self, random: Random, power: int = 1) -> bool:
+        """Draw whether something happens here. A higher power prefers the first points more."""
+        return random.random() * math.pow(self.number, power) < FIRST_CHANCE[self.place]
 
 
 class Points:
@@ -59,12 +61,15 @@ class Points:
         self.listeners: list[Callable[[Point], None]] = []
         self._counts: Counter[tuple[str, str]] = Counter()
         self._last_operation: dict[Node, str] = {}
+        self._loop = cluster.loop
+        self._last_step: tuple[Node | None, float, str] = None, 0.0, ""
+        """The latest situation, with its node and its time."""
         cluster.for_each_node(self._watch)
         situations.listeners.append(self._on_situation)
 
     def _watch(self, node: Node) -> None:
         node.disk.before_operation = partial(self._before_operation, node)
-        node.disk.before_job = partial(self._reach, Place.JOB, node)
+        node.disk.before_job = partial(self._reach_after_step, Place.JOB, node)
         node.on_start.append(self._watch_messages)
 
     def _watch_messages(self, node: Node) -> None:
@@ -73,7 +78,7 @@ class Points:
             self._reach(Place.MESSAGE, node, f"receives {type(message).__name__}")
 
         def on_send(_to: int, message: PeerMessage) -> None:
-            self._reach(Place.MESSAGE, node, f"sends {type(message).__name__}")
+            self._reach_after_step(Place.MESSAGE, node, f"sends {type(message).__name__}")
 
         tap(node.process.peers, "deliver", deliver)
         tap_messages(node, on_send)
@@ -87,9 +92,15 @@ class Points:
 
     def _on_situation(self, situation: Situation, node: Node) -> None:
         self._reach(Place.STEP, node, situation)
+        self._last_step = node, self._loop.now, situation
+
+    def _reach_after_step(self, place: Place, node: Node, what: str) -> None:
+        """Reach a point whose kind includes its cause, since most jobs and messages look alike."""
+        *origin, situation = self._last_step
+        self._reach(place, node, what, situation if origin == [node, self._loop.now] else "")
 
     def _reach(self, place: Place, node: Node, what: str, previous: str = "") -> None:
         self._counts[previous, what] = count = self._counts[previous, what] + 1
-        point = Point(place, node, what, FIRST_CHANCE[place] / count)
+        point = Point(place, node, what, count)
         for listener in self.listeners:
             listener(point)

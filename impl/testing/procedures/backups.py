@@ -19,6 +19,7 @@ from spec.state import ServerId
 STAYS_DOWN = "crash", "power_loss"
 """A node with such a fault joins a restored cluster only when the fault ends."""
 PAUSE_S = 0.3
+RETRIES = 3
 AGE_S = 0.3
 """How long clients go on between a backup and its restore."""
 
@@ -54,6 +55,8 @@ def add_to_load(system: System) -> None:
 async def back_up(system: System, selector: NodeSelector, restores: bool) -> None:
     """Save a backup. If it is restored, clients have by then seen newer data, and lose that."""
     saved = await save(system, system.node(selector))
+    for _ in range(RETRIES):
+        saved = saved or await save(system, system.traffic.any_node())
     if saved is not None and restores:
         system.note(f"a backup is saved, up to index {saved.about.index}")
         with system.traffic.busy():

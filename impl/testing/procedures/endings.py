@@ -58,7 +58,8 @@ async def _run(system: System, ending: str, random: Random) -> None:
         case "disk lost without a quorum":
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
-            await members.lose_disk_beside_dead_follower(system, follower)
+            async with system.operator.maintenance:
+                await members.lose_disk_beside_dead_follower(system, follower)
         case "disk lost beside a stuck addition":
             system.injector.disturbances.add("procedure")
             await members.lose_disk_beside_stuck_node(system, selector)

@@ -106,6 +106,10 @@ class Cluster(ABC, Generic[N]):
         """Return all nodes but one."""
         return [other for other in self.nodes if other is not node]
 
+    def intended_voters(self) -> list[N]:
+        """Return the nodes that the operator considers voters."""
+        return [node for node in self.nodes if node not in self.joining]
+
     def voters(self) -> tuple[int, ...]:
         """Return the voters according to the latest leader; none while a change is uncommitted."""
         leaders = [node.raft.server for node in self.nodes if node.leads]

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import cached_property
+from itertools import count
 from random import Random
 from ssl import SSLContext
 from types import SimpleNamespace
@@ -83,15 +84,15 @@ class NetworkLoop(Loop):
     async def create_connection(  # type: ignore[override]
         self, factory: Factory, host: str, port: int, ssl: SSLContext | None = None, **_: object
     ) -> tuple[Endpoint, asyncio.Protocol]:
-        """Connect to a listener. While the link is partitioned, keep trying."""
+        """Connect to a listener. While the link is partitioned, keep trying, as TCP does."""
         here, host = CURRENT_MACHINE.get(), self.names.address_of(host)
-        while True:
+        for attempt in count():
             listener = self._listeners.get((host, port)) or self._listeners.get(("0.0.0.0", port))
             way = name_of(here), name_of(listener[0] if listener else None)
             await asyncio.sleep(LATENCY_S[1] + self.slow_s.get(way, 0))
             if not {way, way[::-1]} & self.cut:
                 break
-            await asyncio.sleep(0.2)
+            await asyncio.sleep(0.2 * 2**attempt)
         if listener is None or listener[0].is_dead:
             raise ConnectionRefusedError(111, "Connection refused")
         machine, accept, listening = listener
@@ -165,6 +166,8 @@ class Endpoint(asyncio.Transport):
         self.was_reset = False
         self.read_at = 0.0
         """When data last arrived here."""
+        self.resumed_at = 0.0
+        """When this end last began to read again."""
         self._is_writer_paused = self._is_paused = self._is_closing = self._has_ended = False
 
     @property
@@ -216,7 +219,7 @@ class Endpoint(asyncio.Transport):
         self._is_paused = True
 
     def resume_reading(self) -> None:
-        self._is_paused = False
+        self._is_paused, self.resumed_at = False, self._loop.now
         self._schedule()
 
     # --- Delivery -------------------------------------------------------------------------------

@@ -13,6 +13,8 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple, TypeVar
+from unittest.mock import patch
+from uuid import UUID
 
 from impl.testing.simulator.disks import Disks
 from impl.testing.simulator.network import NetworkLoop
@@ -46,14 +48,15 @@ def simulate(seed: int = 0) -> Iterator[Simulation]:
     """Open a simulation, which owns the process until the block ends.
 
     Meanwhile ``os.fsync``, ``Path.rename``, ``Path.unlink``, ``mmap.mmap`` and SQLite's default VFS
-    are replaced, ``random`` is seeded, the logger ``impl`` is captured, and the cycle collector is
-    off. So do not run two simulations at once, or other threads that write files.
+    are replaced, ``random`` and the IDs of locks are seeded, the logger ``impl`` is captured, and
+    the cycle collector is off. So do not run two simulations at once, or threads that write files.
     """
     with ExitStack() as stack:
         stack.enter_context(warnings.catch_warnings())
         warnings.simplefilter("ignore", ResourceWarning)  # crashed processes close no files
         stack.callback(random.setstate, random.getstate())
         random.seed(seed)  # for RANDOMKEY, and the backoff of impl.client
+        stack.enter_context(patch("impl.locks.uuid4", lambda: UUID(int=random.getrandbits(128))))
         directory = stack.enter_context(TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None))
         disks = stack.enter_context(closing(Disks(Path(directory).resolve())))
         stack.enter_context(_deferred_collection(disks.root))

@@ -9,6 +9,7 @@ from random import Random
 from typing import Self, cast
 
 from impl.client.connection import Connection, encode
+from impl.store.server.limits import ServerLimits
 from impl.store.server.server import STOPPING
 from impl.testing.checks.history import History
 from impl.testing.simulator.network import Endpoint
@@ -94,11 +95,16 @@ class Client(Connection):
         return parsed(last)
 
     def _give_up(self, command: Words) -> None:
-        """Close the connection. A node that runs and is reachable must have replied by now."""
+        """Close the connection. A node that runs and is reachable must have replied by now.
+
+        Only while its queue of writes is full may it stop reading from its clients.
+        """
         end, machine = self.endpoint, self.endpoint.other.machine
         assert machine is not None, "a server runs on a machine"
         is_excused = not self.is_open or machine.pauses or end.hangs or end.other.hangs
-        if not is_excused and machine.loop.now - end.read_at >= REPLY_S:
+        limits = self.node.limits or ServerLimits()
+        is_excused = is_excused or self.node.raft.queued_bytes > limits.node.queued_bytes
+        if not is_excused and machine.loop.now - max(end.read_at, end.other.resumed_at) >= REPLY_S:
             late = f"a request hangs: {self.node} has not replied to {shown([*command])}"
             machine.loop.errors.append(f"{late} within {REPLY_S} s")
         self.close()

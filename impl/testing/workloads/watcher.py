@@ -39,16 +39,17 @@ class Watcher:
             e for e in events if e.database == self._database and e.key.startswith(self._prefix)
         ]
 
-    async def poll(self, node: ServerNode) -> None:
-        """Wait a moment for the next changes at a node, and check them."""
+    async def poll(self, node: ServerNode, reads: int = 1) -> None:
+        """Read the next changes at a node, and check them. Further reads mostly have to wait."""
         with suppress(OSError), closing(await Client.connect(node, self._history)) as client:
-            if self._position is not None:
-                await self._read(client, self._position)
-            else:
-                self._begin_at(await client.ask_unrecorded((b"REVISION",)))
+            for left in reversed(range(reads)):
+                if self._position is None:
+                    self._begin_at(await client.ask_unrecorded((b"REVISION",)))
+                else:
+                    count = 100 if left else self._random.choice([1, 3, 100])
+                    await self._read(client, self._position, count)
 
-    async def _read(self, client: Client, position: Position) -> None:
-        count = self._random.choice([1, 3, 100])
+    async def _read(self, client: Client, position: Position, count: int) -> None:
         due = min(count, len(self.unseen()))
 
         def note_applied() -> None:

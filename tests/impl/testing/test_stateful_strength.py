@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 from hypothesis.stateful import initialize
 
+from impl.client.leases import ClientLeases
 from impl.consensus.node.node import Node
 from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
@@ -93,6 +94,17 @@ def test_replies_that_wait_for_a_timer_are_noticed(monkeypatch):
     monkeypatch.setattr(Node, "write", late)
     with pytest.raises(AssertionError, match="not prompt"), replay(StoreMachine) as state:
         state.start(size=1, seed=0)
+
+
+def test_a_lock_of_the_client_that_is_not_renewed_is_noticed(monkeypatch):
+    async def pretend(self, request):
+        return True
+
+    monkeypatch.setattr(ClientLeases, "renew", pretend)
+    with pytest.raises(AssertionError, match="of the tests"), replay(StoreMachine) as state:  # noqa: PT012
+        state.start(size=1, seed=0, deployment={}, limits={}, clients=["locks"])
+        for _ in range(20):
+            state.busy_clients(wait=0.8)
 
 
 def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):
