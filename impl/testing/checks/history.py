@@ -31,8 +31,6 @@ from impl.testing.workloads.requests import Error, Operation, Request, Status, s
 
 TOLERANCE_MS = 300
 """By how much the cluster's time may differ from true time."""
-DELAYED_MS = 1000
-"""A node that restarts takes the time from a message, and so is behind by that message's delay."""
 DAY_MS = 86_400_000
 CONTEXT = 20
 """A failure shows so many operations at most."""

@@ -43,6 +43,8 @@ class NetworkLoop(Loop):
         """Additional latency, by direction."""
         self.distance_s: dict[Direction, float] = {}
         """The same, as a lasting property of the network rather than a fault."""
+        self.longest_delay_s = 0.0
+        """The longest that data has taken from one machine to another."""
         self.split_share = 0.0
         """The share of writes that arrive in several parts."""
         self.connections: list[Endpoint] = []
@@ -259,11 +261,13 @@ class Endpoint(asyncio.Transport):
             else:
                 self._schedule(loop.now + 0.2)
             return
-        _, _, data = self._incoming.popleft()
+        sent_at, _, data = self._incoming.popleft()
         if data is None:
             self._end()
             return
         self.read_at = loop.now
+        if self.machine and self.other.machine:
+            loop.longest_delay_s = max(loop.longest_delay_s, loop.now - sent_at)
         self.other._was_read(len(data))
         self.protocol.data_received(data)
         if self._incoming:

@@ -135,7 +135,7 @@ def test_a_failure_shows_elections_snapshots_and_logs_with_the_names_of_nodes():
             raise AssertionError(f"server {self.system.node(2).raft.server.server_id} is wrong")
 
     with pytest.raises(AssertionError) as failure, replay(Failing) as state:  # noqa: PT012
-        state.start(size=3, seed=1)
+        state.start(size=3, seed=1, deployment={}, limits={"node.compaction.entries": 6})
         for _ in range(2):
             state.busy_clients(wait=0.8)
         state.replace_disk(node=2, downtime=0, wait=3)
