@@ -2,11 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
-
-from impl.consensus.transport.wire import PeerMessage
-from impl.testing.monitors.taps import tap
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 from spec.properties.base import Step
@@ -22,20 +17,11 @@ class MemberChangeMonitor:
         self._loop = cluster.loop
         self._began_at: dict[ServerId, float] = {}
         """When each server first ran."""
-        self._heard_at: dict[tuple[Node, int], float] = {}
-        """When each node last got a message from each member."""
         cluster.for_each_node(lambda node: node.on_start.append(self._on_start))
         cluster.observe(self._on_step)
 
     def _on_start(self, node: Node) -> None:
         self._began_at.setdefault(node.process.admission.identity.incarnation, self._loop.now)
-        tap(node.process.peers, "deliver", partial(self._receive, node))
-
-    def _receive(
-        self, node: Node, deliver: Callable[..., None], source: int, message: PeerMessage
-    ) -> None:
-        self._heard_at[node, source] = self._loop.now
-        deliver(source, message)
 
     def _on_step(self, node: Node, step: Step) -> None:
         joint, before = step.after.configuration, step.before
@@ -43,7 +29,8 @@ class MemberChangeMonitor:
             return
         joining = joint.new - joint.old
         since = max((self._began_at.get(server, 0) for server in joining), default=0)
-        heard = {s for s in members(joint) if self._heard_at.get((node, member_of(s)), 0) >= since}
+        ways = {server: (f"n{member_of(server)}", str(node)) for server in members(joint)}
+        heard = {server for server in ways if self._loop.arrived_at.get(ways[server], 0) >= since}
         replaced = {s for s in joint.old if member_of(s) in map(member_of, joining)}
         declared_lost = node.process.admission.evidence.declared_lost
         if not is_quorum(joint, (heard - replaced) | declared_lost | {before.server_id}):

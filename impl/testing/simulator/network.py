@@ -43,8 +43,10 @@ class NetworkLoop(Loop):
         """Additional latency, by direction."""
         self.distance_s: dict[Direction, float] = {}
         """The same, as a lasting property of the network rather than a fault."""
+        self.arrived_at: dict[Direction, float] = {}
+        """When data has last arrived from one machine at another."""
         self.longest_delay_s = 0.0
-        """The longest that data has taken from one machine to another."""
+        """The longest that such data has taken."""
         self.split_share = 0.0
         """The share of writes that arrive in several parts."""
         self.connections: list[Endpoint] = []
@@ -267,6 +269,7 @@ class Endpoint(asyncio.Transport):
             return
         self.read_at = loop.now
         if self.machine and self.other.machine:
+            loop.arrived_at[self._way] = loop.now
             loop.longest_delay_s = max(loop.longest_delay_s, loop.now - sent_at)
         self.other._was_read(len(data))
         self.protocol.data_received(data)
