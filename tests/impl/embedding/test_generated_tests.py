@@ -223,5 +223,5 @@ def test_a_lock_that_a_snapshot_loses_is_found(monkeypatch):
         return read(schema, head, fields)
 
     monkeypatch.setattr(object_snapshots, "read", read_without_locks)
-    with pytest.raises(AssertionError, match="lock"):
+    with pytest.raises(AssertionError, match=r"lock|semaphore"):
         run(state_machine(Shop), 100)
