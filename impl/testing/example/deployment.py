@@ -50,7 +50,7 @@ class Deployment:
     splits_writes: bool = False
     """Whether some writes to a connection arrive in several parts."""
     flaky_links: bool = False
-    """Whether links also fail just after a message, during any fault or procedure."""
+    """Whether messages are also lost or delayed now and then, at points of all kinds."""
     flaky_disks: bool = False
     """Whether a disk is also full for a moment, just before a file operation."""
     stalling_jobs: bool = False

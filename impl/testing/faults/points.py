@@ -3,7 +3,8 @@
 A bug often lies between two particular operations, which a fault at a random time hardly ever
 hits. So each file operation, message, job and step of Raft is a point, and has a kind. The n-th
 point of a kind is chosen with a chance in proportion to 1/n. That hits a snapshot's rename about as
-often as the thousand heartbeats around it, and needs no list of the places that matter.
+often as the thousand heartbeats around it, and needs no list of the places that matter. Some faults
+use 1/n², and so wait for a kind that has hardly occurred.
 """
 
 from __future__ import annotations

@@ -100,11 +100,16 @@ def test_a_lock_of_the_client_that_is_not_renewed_is_noticed(monkeypatch):
     async def pretend(self, request):
         return True
 
+    def hold_locks():
+        with replay(StoreMachine) as state:
+            state.start(size=1, seed=0, deployment={}, limits={}, clients=["locks"])
+            for _ in range(20):
+                state.busy_clients(wait=0.8)
+
+    hold_locks()
     monkeypatch.setattr(ClientLeases, "renew", pretend)
-    with pytest.raises(AssertionError, match="of the tests"), replay(StoreMachine) as state:  # noqa: PT012
-        state.start(size=1, seed=0, deployment={}, limits={}, clients=["locks"])
-        for _ in range(20):
-            state.busy_clients(wait=0.8)
+    with pytest.raises(AssertionError, match=r"admits another holder|although candidate"):
+        hold_locks()
 
 
 def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):

@@ -257,6 +257,17 @@ def test_a_snapshot_that_the_leaders_has_overtaken_does_not_stay_on_disk(run_sce
     run_scenario(scenario)
 
 
+def test_a_durable_snapshot_removes_the_earlier_files_and_spares_the_later_ones(tmp_path) -> None:
+    files, references = SnapshotFiles(tmp_path / "snapshots", cluster_id="raft"), []
+    for size in 1, 2, 3:
+        writer = files.begin()
+        writer.write(bytes(size))
+        files.announce(bytes(writer.reference))
+        references.append(writer.finish())
+    files.remove_before(references[1])
+    assert [files.has(each) for each in references] == [False, True, True]
+
+
 def test_a_transfer_that_loses_a_piece_now_and_then_does_not_wait_ever_longer(tmp_path) -> None:
     sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
     writer = sender.begin()
