@@ -19,16 +19,14 @@ from pathlib import Path
 import msgspec
 
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.node.requests.writes import commands_in
+from impl.consensus.node.requests.writes import ADDRESS_PREFIX, commands_in
 from impl.consensus.spelling import Option
 from impl.consensus.storage.files import disk_errors, publish
 from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
 from spec.recovery.identity import member_numbers, numbers_in
 from spec.state import Command, Leader, Log, Server, ServerId
 
-PREFIX = b"\x00member-address\x00"
-"""Every command to the book begins with this, and no command of the wrapped machine may."""
-NOTHING = PREFIX + msgspec.msgpack.encode({})
+NOTHING = ADDRESS_PREFIX + msgspec.msgpack.encode({})
 """A command that changes nothing."""
 FILE = "addresses.json"
 
@@ -56,7 +54,7 @@ AddressBook = Mapping[ServerId, MemberAddresses]
 
 def address_command(member: ServerId, place: MemberAddresses) -> bytes:
     """Return the command that stores a member's addresses in the address book."""
-    return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
+    return ADDRESS_PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
 
 
 def addresses_in(log: Log) -> dict[ServerId, Address]:
@@ -65,10 +63,10 @@ def addresses_in(log: Log) -> dict[ServerId, Address]:
     return {
         member: place.peers
         for payload in payloads
-        if isinstance(payload, Command) and PREFIX in payload.data
+        if isinstance(payload, Command) and ADDRESS_PREFIX in payload.data
         for command in commands_in(payload)[1]
-        if command.startswith(PREFIX)
-        for member, place in _decode(command.removeprefix(PREFIX)).items()
+        if command.startswith(ADDRESS_PREFIX)
+        for member, place in _decode(command.removeprefix(ADDRESS_PREFIX)).items()
     }
 
 
@@ -110,12 +108,12 @@ class WithAddresses:
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
         """Apply address commands here, and pass the others to the machine, in order."""
-        if not any(map(bytes.startswith, commands, repeat(PREFIX))):
+        if not any(map(bytes.startswith, commands, repeat(ADDRESS_PREFIX))):
             return self.machine.apply(time_ms, commands)
         results: list[Result] = []
         for command in commands:
-            if command.startswith(PREFIX):
-                self._learn(_decode(command.removeprefix(PREFIX)))
+            if command.startswith(ADDRESS_PREFIX):
+                self._learn(_decode(command.removeprefix(ADDRESS_PREFIX)))
                 results.append("OK")
             else:
                 results += self.machine.apply(time_ms, [command])

@@ -37,6 +37,8 @@ from spec.state import Command, Index, Term
 
 LARGE_BATCH = 64 << 10
 """A batch of more bytes waits only for the commit of the last, not for any clients."""
+ADDRESS_PREFIX = b"\x00member-address\x00"
+"""Every command to the address book begins with this, and no command of the state machine may."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(tuple[int, list[bytes]]).decode
@@ -50,6 +52,10 @@ def command_of(time_ms: int, commands: Sequence[bytes]) -> Command:
 def commands_in(payload: Command) -> tuple[int, list[bytes]]:
     """Decode the time and the commands of an entry made by ``command_of``."""
     return _decode(payload.data)
+
+
+def _is_for_address_book(write: PendingWrite) -> bool:
+    return bool(write.commands) and write.commands[0].startswith(ADDRESS_PREFIX)
 
 
 @dataclass(eq=False)
@@ -107,10 +113,17 @@ class Writes:
         writes[0].sent_at = self.pacer.on_sent()
 
     def take(self) -> list[PendingWrite]:
-        """Remove and return the next writes, up to the limits of a batch."""
+        """Remove and return the next writes, up to the limits of a batch.
+
+        Writes to the address book never share a batch with others. The state machine would get
+        such an entry in pieces, and so not as the leader has tried it out.
+        """
         queue, taken = self.queue, []
+        has_addresses = bool(queue) and _is_for_address_book(queue[0])
         commands, size = self.limits.batch_commands, self.limits.batch_bytes
         while queue and commands > 0 and size > 0:
+            if _is_for_address_book(queue[0]) != has_addresses:
+                break
             write = queue.popleft()
             taken.append(write)
             self.queued_bytes -= write.size

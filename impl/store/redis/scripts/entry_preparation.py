@@ -18,6 +18,7 @@ from itertools import repeat
 import msgspec
 
 from impl.consensus.node.requests.preparation import Draft
+from impl.consensus.node.requests.writes import ADDRESS_PREFIX
 from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.database import bounded, result_size
@@ -42,8 +43,6 @@ STARVING = 2
 """A batch that was postponed so often gets the budget before those that have waited less."""
 
 _NOTHING = pack(("echo", None))
-_FOREIGN = b"\x00"
-"""Begins the logged commands that are not for the store, such as those of the address book."""
 _decode_header = msgspec.msgpack.Decoder(Header).decode
 
 
@@ -68,8 +67,8 @@ class EntryPreparer:
     def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
         """Copy the store now, and work out the entry's commands in a task."""
         for _, commands in draft.unapplied:
-            if any(map(bytes.startswith, commands, repeat(_FOREIGN))):
-                return False  # the store will be given such an entry in pieces
+            if any(map(bytes.startswith, commands, repeat(ADDRESS_PREFIX))):
+                return False  # the store is not given such an entry as a batch
         self._services.in_background(_Entry(self._services, draft).prepare(), done)
         return True
 

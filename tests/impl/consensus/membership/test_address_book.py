@@ -12,15 +12,19 @@ from hypothesis import strategies as st
 from impl.consensus.config.address import Address, ConfigError
 from impl.consensus.membership.address_book import (
     FILE,
+    NOTHING,
     MemberAddresses,
     WithAddresses,
     address_command,
     load,
     save,
 )
+from impl.consensus.node.limits import Limits
 from impl.machine import Result, restore_at_once
+from impl.testing.monitors.taps import tap
 from impl.testing.simulator.filesystem import FileSystem
 from spec.state import ServerId
+from tests.support.scripted_cluster import ScriptedCluster, command
 
 
 class Appender:
@@ -72,8 +76,8 @@ def test_address_commands_and_machine_commands_do_not_interfere(
     both.learned = lambda book: notified.append(len(book))
     plain = Appender()
     alone: list[Result] = []
-    for command in given_commands:
-        alone += plain.apply(0, [command]) if isinstance(command, bytes) else ["OK"]
+    for each in given_commands:
+        alone += plain.apply(0, [each]) if isinstance(each, bytes) else ["OK"]
     batch = [c if isinstance(c, bytes) else address_command(*c) for c in given_commands]
     assert both.apply(0, batch) == alone
     assert len(notified) == sum(isinstance(c, tuple) for c in given_commands)
@@ -144,3 +148,22 @@ def test_announcing_a_client_address_does_not_change_learner_status() -> None:
         book.apply(0, [address_command(four, place)])
         assert book.book[four].learner is learner
     assert book.book[four].clients == clients
+
+
+@pytest.mark.parametrize("role", [0, 1], ids=["at the leader", "at a follower"])
+def test_the_machine_gets_each_entry_as_one_batch(role: int) -> None:
+    """The leader's dry runs and scripts rely on it: the store expires some keys in each batch."""
+    cluster = ScriptedCluster(limits=Limits())
+    member = cluster.by_role()[role]
+    node, batches, outcomes = cluster.nodes[member], [], []
+    store = cluster[member].server.machine.machine
+    tap(store, "apply", lambda apply, *batch: batches.append(batch) or apply(*batch))
+
+    def write_together() -> None:
+        for each in [command(b"INCR", b"a")] * 2 + [NOTHING] + [command(b"INCR", b"a")] * 2:
+            node.write([each], outcomes.append)
+
+    cluster.call(member, write_together)
+    cluster.run(0.1)
+    assert [outcome.results for outcome in outcomes] == [[1], [2], ["OK"], [3], [4]]
+    assert len(batches) == len({outcome.index for outcome in outcomes if outcome.results != ["OK"]})
