@@ -18,8 +18,6 @@ from impl.testing.simulator.nodes import ServerNode
 
 FORWARD, BACK = "all clocks forward", "all clocks back"
 CLOCK_FAULTS = {"clock_jump", "clock_drift", FORWARD, BACK}
-PAUSES, PAUSED_MS = {"pause", "suspend", "slow_link"}, 1000
-"""After these, a time may be older than the network has seen."""
 CORRECTED_MS = 1500
 """A cluster corrects only a difference of more than a second."""
 FAST, FAST_S = 1.25, 2.0
@@ -57,9 +55,7 @@ class ClusterTime:
         self._history.time_may_lag |= not is_outvoted
         self._history.time_may_lag |= is_combined and bool(disturbances & CLOCK_FAULTS)
         # A node that starts takes the time from a message, and so is behind by that one's delay.
-        paused_ms = PAUSED_MS if is_combined and disturbances & PAUSES else 0
-        delay_ms = max(paused_ms, int(1000 * self._loop.longest_delay_s))
-        self._history.tolerance_ms = TOLERANCE_MS + delay_ms
+        self._history.tolerance_ms = TOLERANCE_MS + int(1000 * self._loop.longest_delay_s)
         self._may_lead |= not is_outvoted
         self._may_lead |= is_combined and bool(disturbances & {"clock_drift", FORWARD})
         self._may_lead |= voters == 1 and FORWARD in disturbances

@@ -106,6 +106,7 @@ class History:
     def end(self, operation: Operation, reply: object) -> None:
         """Record a parsed reply, or the ``OSError`` that came in its place."""
         operation.reply, operation.status = reply, status_of(reply)
+        operation.check_limit(self.now())
         if operation.status is Status.ANSWERED:
             operation.last, operation.answered_s = len(self._versions) - 1, self.now()
             took_ms = ceil(1000 * (operation.answered_s - operation.sent_s))

@@ -45,8 +45,6 @@ class NetworkLoop(Loop):
         """The same, as a lasting property of the network rather than a fault."""
         self.arrived_at: dict[Direction, float] = {}
         """When data has last arrived from one machine at another."""
-        self.longest_delay_s = 0.0
-        """The longest that such data has taken."""
         self.split_share = 0.0
         """The share of writes that arrive in several parts."""
         self.connections: list[Endpoint] = []

@@ -21,18 +21,10 @@ DATABASES = 0, 0, 1
 USUAL = "get", "get", "get", "set", "set", "append", "incr", "del", "mset", "revisions"
 """Half of all commands are these, so that keys exist, change and are read often."""
 BEYOND_KEYS = {
-    b"REVISION",
-    b"REVISIONS",
-    b"KEYS",
-    b"SCAN",
-    b"DBSIZE",
-    b"RANDOMKEY",
-    b"TTL",
-    b"PTTL",
-    b"EXPIRETIME",
-    b"PEXPIRETIME",
+    *(b"REVISION", b"REVISIONS", b"KEYS", b"SCAN", b"DBSIZE", b"RANDOMKEY", b"TTL", b"PTTL"),
+    *(b"EXPIRETIME", b"PEXPIRETIME", b"EXPIREAT", b"PEXPIREAT", b"EXAT", b"PXAT"),
 }
-"""The commands whose results depend on more than the keys that they name."""
+"""With these words, a result depends on more than the named keys: on others, or on the time."""
 LARGE_BYTES = 700
 """A few such values reach the quota, and span several pieces of a snapshot."""
 
@@ -99,7 +91,7 @@ class Generator:
         ending = self._random.choice([*6 * ["result"], "error", "limit"])
         commands = self._commands()
         if "scripts that scan" not in self._features:
-            commands = [each for each in commands if each[0] not in BEYOND_KEYS] or [(b"TIME",)]
+            commands = [each for each in commands if BEYOND_KEYS.isdisjoint(each)] or [(b"TIME",)]
         hides_names, is_loaded = (self._random.random() < 0.3 for _ in range(2))
         return Request(tuple(commands), "script", ending, hides_names, is_loaded)
 

@@ -12,14 +12,14 @@ import hiredis
 
 from impl.client import NOT_DONE
 from impl.store.redis.commands.data import COMMANDS
-from impl.store.redis.scripts.calls import TOO_MANY_CHANGES
-from impl.store.redis.scripts.runner import TIMED_OUT
+from impl.store.redis.scripts import calls as script_calls
+from impl.store.redis.scripts import runner
 
 Words = tuple[bytes, ...]
 REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
 """The error codes that a valid request may get without being executed, whatever the data is."""
-STOPS = {f"ERR {limit.text}" for limit in (TIMED_OUT, TOO_MANY_CHANGES)}
-"""The errors of a script that was too slow or too large for the limits of an example."""
+TOO_SLOW, TOO_LARGE = str(runner.TIMED_OUT), str(script_calls.TOO_MANY_CHANGES)
+"""The errors of a script that meets one of the small limits of an example."""
 ENDINGS = {
     "result": b"return results",
     "error": b"error('on purpose')",
@@ -146,6 +146,14 @@ class Operation:
     watches: tuple[Operation, ...] = ()
     """The WATCH commands on which a transaction depends."""
 
+    def check_limit(self, now_s: float) -> None:
+        """Check that a script which is stopped at a limit can have reached it."""
+        text = self.reply.text if isinstance(self.reply, Error) else ""
+        is_quick = now_s - self.sent_s < runner.MAX_ELAPSED_S / 2  # a node's clock may be fast
+        is_small = len(self.request.commands) <= script_calls.MAX_CHANGES
+        assert not (text == TOO_SLOW and is_quick), f"a quick script times out:\n{self}"
+        assert not (text == TOO_LARGE and is_small), f"a small script is too large:\n{self}"
+
     def __str__(self) -> str:
         database = " or ".join(map(str, sorted(self.databases)))
         where = f"{self.where}, database {database}" if database != "0" else self.where
@@ -172,7 +180,7 @@ def status_of(reply: object) -> Status:
     match reply:
         case Error(code="UNKNOWN") | OSError():
             return Status.UNKNOWN
-        case Error(code=code, text=text) if code in REFUSALS or text in STOPS:
+        case Error(code=code, text=text) if code in REFUSALS or text in (TOO_SLOW, TOO_LARGE):
             return Status.REFUSED
     return Status.ANSWERED
 
