@@ -84,6 +84,17 @@ class Caller:
         """Wait until this copy has every call that was acknowledged before now."""
         await self.retry(partial(self._node.read, ()))
 
+    async def catch_up_to_now(self) -> int:
+        """Catch up, and return a cluster time up to which this copy has every acknowledged call.
+
+        A read must use that time. By a later one, a call that it misses may have moved a deadline.
+        """
+        if not self._node.time.is_checked():
+            await self.catch_up()  # to learn the cluster's time
+        asked_ms = self._node.time.now_ms()
+        await self.catch_up()
+        return asked_ms
+
     async def retry(self, request: Request, deadline: float | None = None) -> tuple[Done, bool]:
         """Retry a request until it succeeds; also return whether an earlier try may have run."""
         deadline, is_in_doubt = deadline or self._loop.time() + self._timeout_s, False

@@ -110,6 +110,6 @@ class ObjectLeases:
             return True
 
     async def label(self, name: str) -> str | None:
-        await self._caller.catch_up()
-        held = self._machine.coordination.holders(name, self._node.time.now_ms() / 1000)
+        asked_ms = await self._caller.catch_up_to_now()
+        held = self._machine.coordination.holders(name, asked_ms / 1000)
         return next((grant.label for grant in held.values()), None)

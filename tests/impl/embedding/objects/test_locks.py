@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 from unittest.mock import patch
 
 import pytest
 
-from checked_raft import Client, CommandFailed, LockLost, Stopped
+from checked_raft import Client, CommandFailed, LockLost, Stopped, now
 from checked_raft.testing import Simulation
 from impl.testing import Operator, simulate
 from tests.impl.embedding.sample_objects import Shop
@@ -256,3 +257,25 @@ def test_lock_raises_lock_lost_even_if_its_block_swallows_the_cancellation():
         simulation.partition(1)
         with pytest.raises(LockLost):
             simulation.result(holding)
+
+
+def test_a_slow_read_does_not_see_the_end_of_a_lease_whose_renewals_it_misses():
+    async def read_slowly(shop):
+        began = await shop.read(lambda _: now())
+        with patch.object(shop._caller, "retry", partial(answer_late, shop, shop._caller.retry)):
+            leader, seen = await asyncio.gather(shop.leader("e"), shop.read(lambda _: now()))
+        return leader, seen - began
+
+    async def answer_late(shop, retry, *arguments):
+        outcome = await retry(*arguments)
+        shop.node.pause_applying(True)
+        await asyncio.sleep(3)
+        return outcome
+
+    with Simulation(Shop) as simulation:
+        holder, reader = simulation.leader, simulation.leader % 3 + 1
+        simulation.spawn(holder, lambda s: Holders().hold(s.election("e", "a", ttl_s=1), 60))
+        simulation.wait(1)
+        leader, later_s = simulation.run(reader, read_slowly)
+        assert leader == "a"
+        assert later_s < 0.1
