@@ -8,6 +8,7 @@ from itertools import starmap
 from math import inf
 
 from impl.consensus.membership.address_book import WithAddresses
+from impl.consensus.node.requests.writes import ADDRESS_PREFIX
 from impl.machine import Result
 from impl.store.data.database import EXPIRY_BYTES
 from impl.store.data.revisions import Event
@@ -51,6 +52,8 @@ class Versions(list[Version]):
         self._add()
 
     def _apply(self, index: int, time_ms: int, commands: Sequence[bytes]) -> None:
+        if len({command.startswith(ADDRESS_PREFIX) for command in commands}) > 1:
+            raise AssertionError(f"the store gets an entry in pieces: that at index {index}")
         self._index = index
         self._machine.apply(time_ms, commands)
         self._check_summaries()

@@ -21,6 +21,7 @@ from impl.consensus.membership.address_book import (
 )
 from impl.consensus.node.limits import Limits
 from impl.machine import Result, restore_at_once
+from impl.store.data.limits import StoreLimits
 from impl.testing.monitors.taps import tap
 from impl.testing.simulator.filesystem import FileSystem
 from spec.state import ServerId
@@ -151,9 +152,10 @@ def test_announcing_a_client_address_does_not_change_learner_status() -> None:
 
 
 @pytest.mark.parametrize("role", [0, 1], ids=["at the leader", "at a follower"])
-def test_the_machine_gets_each_entry_as_one_batch(role: int) -> None:
+@pytest.mark.parametrize("quota", [0, 300], ids=["no quota", "near the quota"])
+def test_the_machine_gets_each_entry_as_one_batch(role: int, quota: int) -> None:
     """The leader's dry runs and scripts rely on it: the store expires some keys in each batch."""
-    cluster = ScriptedCluster(limits=Limits())
+    cluster = ScriptedCluster(limits=Limits(open_entries=1), store=StoreLimits(quota=quota))
     member = cluster.by_role()[role]
     node, batches, outcomes = cluster.nodes[member], [], []
     store = cluster[member].server.machine.machine
@@ -163,7 +165,12 @@ def test_the_machine_gets_each_entry_as_one_batch(role: int) -> None:
         for each in [command(b"INCR", b"a")] * 2 + [NOTHING] + [command(b"INCR", b"a")] * 2:
             node.write([each], outcomes.append)
 
+    cluster.hang(1, 2, 3)  # so that the writes gather at the leader, behind a first one
+    cluster.call(member, node.write, [command(b"INCR", b"a")], outcomes.append)
+    cluster.run(0.05)
     cluster.call(member, write_together)
     cluster.run(0.1)
-    assert [outcome.results for outcome in outcomes] == [[1], [2], ["OK"], [3], [4]]
+    cluster.hang()
+    cluster.run(0.2)
+    assert [outcome.results for outcome in outcomes] == [[1], [2], [3], ["OK"], [4], [5]]
     assert len(batches) == len({outcome.index for outcome in outcomes if outcome.results != ["OK"]})
