@@ -45,8 +45,8 @@ Scenario = Callable[["System"], Awaitable[None]]
 
 HEARTBEAT = "100ms"
 """Idle heartbeats are much of the cost of an example."""
-OUTAGE_S = 20.0
-"""Long enough for any backoff to grow to seconds, unless it is bounded."""
+OUTAGE_S = 10, 30
+"""Long enough for an unbounded backoff to grow to seconds. A fixed time could just match one."""
 PROBE_BYTES = 1000
 """The room that the checks need below a quota."""
 
@@ -286,7 +286,7 @@ class System:
         unanswered = {(str(first), str(node)) for node in voters if node is not first}
         with injector.nemesis.partition(unanswered if random.random() < 0.3 else set()):
             first.start()
-            await asyncio.sleep(random.choice([0, 0.25, OUTAGE_S]))
+            await asyncio.sleep(random.choice([0, 0.25, random.uniform(*OUTAGE_S)]))
         for node in self.operator.nodes:
             node.start()
         await recovery.check_reconnected(self.loop, voters)

@@ -41,6 +41,8 @@ OF_ONE_NODE = {
     *("isolate", "drop_messages", "wrong_certificate", "reused_address"),
 }
 """The lasting faults that leave all other nodes healthy and connected."""
+HOLD_UP_MESSAGES = {"partition", "isolate", "cut_link", "pause", "suspend"}
+"""Unless its connections break, a node gets all that it has missed once such a fault ends."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -261,6 +263,9 @@ class Injector:
             async with self.nemesis.inject(name, node, details) as description:
                 self._timeline.note(description)
                 yield
+                if name in HOLD_UP_MESSAGES and details.random() < 0.5:
+                    self._timeline.note(f"the messages that {node} has missed are lost")
+                    reset_links_of(self._cluster.loop, node)
         self.active.remove((name, node))
         self._timeline.note(f"ends: {description}")
 
