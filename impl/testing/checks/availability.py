@@ -10,13 +10,15 @@ from impl.testing.checks import promptness, recovery
 from impl.testing.checks.promptness import READ, WRITE
 from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import System
+from impl.testing.faults.catalog import reset_links_of
+from impl.testing.faults.injection import HOLD_UP_MESSAGES
 from impl.testing.simulator.nodes import ServerNode
 
 FAULTS = [
     *("crash", "power_loss", "restart", "reset_connections"),
     *("pause", "isolate", "slow_link", "hung_disk", "full_disk"),
 ]
-LEADER_FAULTS = ["crash", "restart", "pause", "isolate", "hung_disk", "hung_disk"]
+LEADER_FAULTS = ["crash", "restart", "pause", "isolate", "isolate", "hung_disk", "hung_disk"]
 QUORUM_FAULTS = ["crash", "hung_disk", "hung_disk"]
 FAILOVER_S = 6.0
 """Long enough to recognize a hung disk, and for several split votes."""
@@ -90,9 +92,14 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
     system.injector.record(fault, leader)
     system.traffic.background.start(system.traffic.burst(leader, 3))
     await asyncio.sleep(Random(variant).uniform(0, 0.03))
+    await system.injector.until_replicating(leader)
     async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
         system.note(description)
-        await _await_successor(system, others, description)
+        successor = await _await_successor(system, others, description)
+        if fault in HOLD_UP_MESSAGES:  # it returns to a snapshot of writes that it has not answered
+            await system.traffic.insist(successor, system.traffic.writing(b"failover"))
+            await successor.ask("RAFT", "COMPACT")
+            reset_links_of(system.loop, leader)
         await promptness.check_prompt(system.loop, others)
     system.note(f"ends: {description}")
 

@@ -114,7 +114,7 @@ class Injector:
         self._background.start(self._traffic.burst(leader, details.randint(3, 12)))
         await asyncio.sleep(details.uniform(0, 0.02))
         if details.random() < 0.6:
-            await self._until_replicating(leader)
+            await self.until_replicating(leader)
         if not self._can_inject(name, leader):
             return
         async with self._active(name, leader, details):
@@ -126,7 +126,7 @@ class Injector:
                     with suppress(TimeoutError):
                         await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
 
-    async def _until_replicating(self, leader: ServerNode) -> None:
+    async def until_replicating(self, leader: ServerNode) -> None:
         """Wait briefly until a follower has an entry that its leader has not committed."""
         followers = [node for node in self._cluster.others(leader) if node.task]
         for _ in range(50):

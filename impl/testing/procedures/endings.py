@@ -90,7 +90,10 @@ async def _cut_off_for_long(system: System, node: ServerNode, random: Random) ->
         await asyncio.sleep(ELECTION_S)
         await traffic.request(system.node("leader"), traffic.writing(key))
         await asyncio.sleep(cut_off_s(node) + 0.5)
-        assert blocked.done(), f"a node that is cut off does not end a blocked XREAD: {node}"
+        reply = blocked.result() if blocked.done() else "no reply"
+        assert str(reply).startswith(("TRYAGAIN", "TRIMMED")), (
+            f"a node that is cut off does not end a blocked XREAD: {node} gives {reply}"
+        )
 
 
 async def report_fault(system: System, fault: str, selector: NodeSelector) -> None:
