@@ -121,8 +121,6 @@ class WithAddresses:
 
     def decide(self, commands: Sequence[bytes], *about: int) -> Sequence[bytes]:
         """Let the machine rewrite the commands; see ``impl.machine.Deciding``."""
-        if all(map(bytes.startswith, commands, repeat(ADDRESS_PREFIX))):
-            return commands  # the leader must recognize them, to keep them apart from others
         return decided(self.machine, commands, *about)
 
     def snapshot(self) -> Iterator[bytes]:

@@ -16,7 +16,7 @@ from impl.consensus.node.requests.forwarding import Forwarding
 from impl.consensus.node.requests.pending import PendingWrite
 from impl.consensus.node.requests.preparation import Draft, Preparation, unapplied_entries
 from impl.consensus.node.requests.reads import Reads
-from impl.consensus.node.requests.writes import Writes, command_of
+from impl.consensus.node.requests.writes import ADDRESS_PREFIX, Writes, command_of
 from impl.consensus.node.snapshots.compaction import Compaction
 from impl.consensus.transport.wire import VERSION
 from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
@@ -134,12 +134,12 @@ class Proposer:
 
     def _need_decision(self, commands: Sequence[bytes]) -> bool:
         """Return whether one of the commands has a precondition, or they may exceed a quota."""
+        if all(map(bytes.startswith, commands, repeat(ADDRESS_PREFIX))):
+            return False  # a tick or an address adds no data, and passes as it is
         room = room_of(self.machine)
         if self.applying.index < self._uncertain and room != inf:
             room = min(room, self.limits.unchecked_bytes)
-        if sum(map(len, commands)) + self.writes.open_bytes > room:
-            return bool(commands)  # a tick adds no data, and must pass even beyond the quota
-        return _has_conditional(commands)
+        return sum(map(len, commands)) + self.writes.open_bytes > room or _has_conditional(commands)
 
     def _oldest_recipient(self) -> tuple[int, int]:
         """Return the oldest wire version among the recipients, and a member that has it."""
