@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 
 from impl.testing.checks.history import TOLERANCE_MS, History
 from impl.testing.checks.recovery import RECOVERY_S
 from impl.testing.faults.injection import Injector
+from impl.testing.faults.points import Point
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.simulator.background import until
 from impl.testing.simulator.network import NetworkLoop
@@ -33,12 +33,18 @@ class ClusterTime:
         self._loop, self._history, self._injector = loop, history, injector
         self._may_lead = False
         self._lead_ms = 0
-        """The most by which the time of an entry was ahead of the true time of its commit."""
+        """The most by which an entry or a node has been ahead of true time."""
         self.broken_locks: list[str] = []
         """What the holders of locks have noticed, which wrong clocks may explain."""
-        log.on_entry.append(self._on_entry)
+        log.on_entry.append(lambda _index, time_ms, _commands: self._note(time_ms))
+        injector.points.listeners.append(self._on_point)
 
-    def _on_entry(self, _index: int, time_ms: int, _commands: Sequence[bytes]) -> None:
+    def _on_point(self, point: Point) -> None:
+        """Look at a node's time before the others can outvote it, which they do not always."""
+        if point.what == "sends TimeRequest" and point.node.raft.time.is_known:
+            self._note(point.node.raft.time.now_ms())
+
+    def _note(self, time_ms: int) -> None:
         self._lead_ms = max(self._lead_ms, time_ms - self._loop.true_ms())
 
     def move_all_clocks(self, direction: str) -> None:

@@ -18,6 +18,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Set
 from dataclasses import replace
 from functools import cache
+from itertools import takewhile
 from math import ceil
 from typing import NamedTuple
 
@@ -87,6 +88,10 @@ class History:
     def latest(self) -> Version:
         """The store after all committed entries."""
         return self._versions[-1]
+
+    def versions_of_last_entry(self) -> Iterator[Version]:
+        """Yield the store after each command of the last committed entry, and before the first."""
+        return takewhile(lambda each: each.index == self.latest.index, reversed(self._versions))
 
     @property
     def restores(self) -> int:

@@ -10,7 +10,7 @@ from math import inf
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.node.requests.writes import ADDRESS_PREFIX
 from impl.machine import Result
-from impl.store.data.database import EXPIRY_BYTES
+from impl.store.data.database import EXPIRY_BYTES, Record
 from impl.store.data.revisions import Event
 from impl.store.data.store import KeyValueStore
 from impl.testing.checks.reference import Place, Version, size_of
@@ -41,12 +41,7 @@ class Versions(list[Version]):
     def _begin(self, index: int, machine: WithAddresses) -> None:
         assert isinstance(machine.machine, KeyValueStore)
         self._index, self._machine, self.store = index, machine, machine.machine
-        self._records = {
-            (number, key): record
-            for number in self.store.key_counts
-            for shard in self.store.database(number).records
-            for key, record in shard.items()
-        }
+        self._records = records_of(self.store)
         tap(self.store.timeline, "note", self._note)
         tap(self.store, "apply", self._apply_one_by_one)
         self._add()
@@ -90,6 +85,16 @@ class Versions(list[Version]):
             self._changed.clear()
         add = partial(Version, self._records, self._index, timeline.time_ms, timeline.skew_ms)
         self.append(add(timeline.revision, store.used_bytes))
+
+
+def records_of(store: KeyValueStore) -> dict[Place, Record]:
+    """Return all records of a store, also those that have expired."""
+    return {
+        (number, key): record
+        for number in store.key_counts
+        for shard in store.database(number).records
+        for key, record in shard.items()
+    }
 
 
 class _Announced(list[bytes]):

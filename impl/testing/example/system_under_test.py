@@ -28,6 +28,7 @@ from impl.testing.monitors.disk_use import DiskUse
 from impl.testing.monitors.durability import DiskModel
 from impl.testing.monitors.member_changes import MemberChangeMonitor
 from impl.testing.monitors.messages import MessageMonitor
+from impl.testing.monitors.prepared_entries import PreparedEntries
 from impl.testing.monitors.reads import ReadMonitor
 from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import Operator
@@ -93,6 +94,7 @@ class System:
         self._properties = Monitor(loop, checks_steps=seed % 4 == 0)
         self._monitors: dict[Node, tuple[DiskModel, ReadMonitor, CommitNoticeMonitor]] = {}
         self._disk_use: dict[Node, DiskUse] = {}
+        self._prepared_entries = PreparedEntries(log, self.history)
         MessageMonitor(operator)
         MemberChangeMonitor(operator)
         Detector(operator, situations)
@@ -105,7 +107,7 @@ class System:
 
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
-        node.on_start.append(watch_deadlines)
+        node.on_start += watch_deadlines, self._prepared_entries.watch
         disk = DiskModel(self._simulation, node, self.situations)
         self._monitors[node] = disk, ReadMonitor(self.loop, node), CommitNoticeMonitor(node)
         self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)

@@ -1,0 +1,64 @@
+"""Check that the copy on which a leader runs scripts goes through a state of the committed entry.
+
+Otherwise a wrong copy shows only if another script of the same entry reads what is wrong.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any
+from unittest.mock import patch
+
+from impl.consensus.node.requests.preparation import Draft
+from impl.store.data.store import KeyValueStore
+from impl.testing.checks.history import History
+from impl.testing.checks.versions import records_of
+from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.monitors.taps import tap
+from impl.testing.simulator.nodes import Node
+
+Commands = Sequence[bytes]
+
+
+class PreparedEntries:
+    """Remembers the last state of each copy until its entry commits, which it may never do."""
+
+    def __init__(self, log: CommittedLog, history: History) -> None:
+        self._history = history
+        self._expected: dict[tuple[int, tuple[bytes, ...]], tuple[int, Mapping[Any, Any]]] = {}
+        log.on_entry.append(self._check)
+
+    def watch(self, node: Node) -> None:
+        """Monitor the process that has just started. Use it in ``Node.on_start``."""
+        preparer = node.raft._proposer.preparation.preparer
+        tap(preparer, "prepare", partial(self._prepare, node.state_machine))
+
+    def _prepare(
+        self, store: Any, prepare: Callable[..., bool], draft: Draft, done: Callable[..., None]
+    ) -> bool:
+        make_copy, states = store.copy, []
+
+        def copy(*arguments: Any) -> Any:
+            made = make_copy(*arguments)
+            tap(made, "close", partial(close, made))
+            return made
+
+        def close(made: KeyValueStore, original: Callable[[], None]) -> None:
+            states.append((made.timeline.revision, records_of(made)))
+            del made.close
+            original()
+
+        def on_done(commands: Commands) -> None:
+            self._expected[draft.time_ms, tuple(commands)] = states[0]
+            done(commands)
+
+        with patch.object(store, "copy", copy):
+            return prepare(draft, on_done)
+
+    def _check(self, index: int, time_ms: int, commands: Commands) -> None:
+        expected = self._expected.pop((time_ms, tuple(commands)), None)
+        states = ((each.revision, each.records) for each in self._history.versions_of_last_entry())
+        assert expected is None or expected in states, (
+            f"scripts have run on a state that their entry never has: that at index {index}"
+        )
