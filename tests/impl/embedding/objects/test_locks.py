@@ -11,6 +11,7 @@ import pytest
 
 from checked_raft import Client, CommandFailed, LockLost, Stopped, now
 from checked_raft.testing import Simulation
+from impl.locks import LockRequest
 from impl.testing import Operator, simulate
 from tests.impl.embedding.sample_objects import Shop
 
@@ -279,3 +280,13 @@ def test_a_slow_read_does_not_see_the_end_of_a_lease_whose_renewals_it_misses():
         leader, later_s = simulation.run(reader, read_slowly)
         assert leader == "a"
         assert later_s < 0.1
+
+
+@on_both
+async def test_asking_again_for_a_granted_lease_extends_it(locks, entries):
+    """The holder counts from its last request, as it must if the answer to the first was lost."""
+    store, request = locks._lease_store(), LockRequest("e", 1, 1.0, "a", "holder")
+    for _ in range(2):
+        assert await store.acquire(request)
+        await asyncio.sleep(0.7)
+    assert await locks.leader("e") == "a"
