@@ -158,6 +158,7 @@ class Client(Connection):
         if machine is None or machine.stop_began_at is None or self.endpoint.was_reset:
             return
         stopping_s = machine.loop.now - machine.stop_began_at
-        had_arrived = self.endpoint.was_read_by(machine.stop_began_at)
+        was_sent = self.history.now() - unanswered.sent_s > stopping_s
+        had_arrived = was_sent and self.endpoint.was_read_by(machine.stop_began_at)
         if had_arrived and stopping_s < self.node.raft.timing.request_s:
             machine.loop.errors.append(f"a graceful stop drops a request: {unanswered}")
