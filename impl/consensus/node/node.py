@@ -448,12 +448,14 @@ class Node:
         """Handle a new connection to ``peer``: messages that were in flight count as lost."""
         self._replication.reset(peer)
         self._replication.probe()
+        self._fetching.forget_timing(peer)
         self.time.connected(peer)
         self._schedule_turn()
 
     def disconnected(self, peer: ServerId) -> None:
         """Handle the loss of the connection that carries the responses of ``peer``."""
         self._forwarding.disconnected(peer)
+        self._fetching.forget_timing(peer)
 
     def _install(self, source: ServerId, message: Message) -> None:
         self._receiver.on_raft_message(source, message)

@@ -131,6 +131,12 @@ class SnapshotFetcher:
         self._adapt(fetch, piece)
         self._request_more(fetch)
 
+    def forget_timing(self, peer: ServerId) -> None:
+        """Handle a change of the connections to a peer. A piece that hung there is no measure."""
+        if (fetch := self._fetch) is not None and fetch.source == peer:
+            fetch.in_flight.clear()
+            fetch.lost_after_s = self.lost_after_s
+
     def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
         """Allow more snapshot pieces in flight while latency stays low, and fewer otherwise."""
         now = fetch.heard_at = self.clock.now()

@@ -18,6 +18,7 @@ from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
 from impl.store.data import database
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
+from impl.testing.faults.catalog import reset_links_of
 from spec.log import base_index, last_index
 from spec.messages import InstallSnapshot
 from spec.state import (
@@ -357,3 +358,29 @@ def test_requested_compaction_does_not_wait_for_a_dead_member_that_once_fetched_
             assert await follower.ask("GET", "k") == value
 
     run_scenario(scenario, 3)
+
+
+def test_a_snapshot_transfer_resumes_soon_after_a_connection_that_had_hung_breaks() -> None:
+    cluster = ScriptedCluster()
+    leader, follower, _ = cluster.by_role()
+    cluster.crash(follower)
+    for number in range(12):
+        cluster.result(cluster.write(leader, b"SET", b"%d" % number, 500 * b"x"))
+
+    def until_next(kind: type) -> None:
+        cluster.delivered.clear()
+        cluster.until(lambda: any(isinstance(m, kind) for *_, m in cluster.delivered))
+
+    cluster.start(follower)
+    until_next(SnapshotPiece)
+    cluster.stall((follower, leader))
+    cluster.run(0.005)
+    cluster.lost.add((leader, follower))  # or the leader's messages would restart the transfer
+    cluster.run(5)
+    cluster.stall()
+    until_next(FetchSnapshot)
+    cluster.lost.clear()
+    until_next(SnapshotPiece)
+    reset_links_of(cluster.loop, cluster[follower])
+    nodes = cluster.nodes
+    cluster.until(lambda: nodes[follower].applied_index == nodes[leader].applied_index, 2000)
