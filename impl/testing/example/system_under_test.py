@@ -263,6 +263,7 @@ class System:
         for scenario in scenarios:
             await scenario(self)
         await self.traffic.disconnect()
+        await self._make_room()  # the session's last retry may have been its write's first run
         await promptness.check_prompt(self.loop, self.voters())
         await recovery.check_resources(self.loop, self.voters())
         await recovery.check_compacted(self.loop, self.voters(), self.limits.node.compaction)
