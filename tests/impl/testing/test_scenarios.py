@@ -85,7 +85,7 @@ def test_a_stale_copy_is_fenced_after_restarts() -> None:
 def test_the_cluster_clock_may_lag_by_the_time_for_which_a_partition_holds_messages() -> None:
     machine = StoreMachine()
     with replay(lambda: machine) as state:
-        state.start(size=3, seed=0, deployment={}, limits={}, clients=[])
+        state.start(size=3, seed=2, deployment={}, limits={}, clients=[])
         assert machine.system.history.tolerance_ms < 500
         state.fail_network(fault="partition", node=1, lasts=2.5, then=None, wait=3)
         assert 2500 < machine.system.history.tolerance_ms < 3500
