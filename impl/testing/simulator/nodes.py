@@ -31,7 +31,7 @@ from impl.store.monitoring.readiness import why_not_ready
 from impl.store.redis.scripts.calls import Calls
 from impl.store.redis.scripts.messages import Answer, Progress
 from impl.store.redis.scripts.runner import Worker
-from impl.store.scripting import lua
+from impl.store.scripting import lua, prediction
 from impl.store.server.limits import ServerLimits
 from impl.store.server.server import StoreServer
 from impl.testing.monitors.timers import TimerContract
@@ -321,7 +321,12 @@ class InProcess(Worker):
         machine = CURRENT_MACHINE.get()
         if takes_s := self._takes_s + (machine.disk.stall_of("a script") if machine else 0):
             await asyncio.sleep(takes_s)
-        ask(last := lua.run(calls.start(), ask))
+        if ask(last := lua.run(calls.start(), ask)).limit is None and machine:
+            # A wrong prediction would otherwise show only if the script happens to read it.
+            shards = prediction._store.database(0).records
+            predicted = {key: record for shard in shards for key, record in shard.items()}
+            if calls._records([*predicted]) not in (predicted, None):
+                machine.loop.errors.append(f"a script's keys are not as predicted: {[*predicted]}")
         return last
 
 
