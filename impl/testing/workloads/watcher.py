@@ -54,9 +54,9 @@ class Watcher:
 
         def note_applied() -> None:
             nonlocal due
-            if any(
-                event.revision <= client.node.store.timeline.revision for event in self.unseen()
-            ):
+            applied = client.node.store.timeline.revision
+            is_running = client.node.machine.postponed is None  # or the read may time out first
+            if is_running and any(event.revision <= applied for event in self.unseen()):
                 due = max(due, 1)
 
         timer = asyncio.get_running_loop().call_later((BLOCK_MS - WAKE_MS) / 1000, note_applied)
