@@ -35,8 +35,6 @@ class Report:
     """Text in some node's log, for a fault that heals without the operator."""
     is_failure: bool = False
     """Whether the process exits, so that its supervisor notices."""
-    clears: bool = True
-    """Whether all reports end with the fault. The cluster's clock never goes back."""
 
 
 ALL = 9
@@ -101,9 +99,8 @@ async def check_reported(
         await asyncio.sleep(lasts_s)
         missing = await _poll(lambda: _missing(operator, report, victim, began), REPORT_S - lasts_s)
         assert not missing, f"a fault is not reported: {description}, but {missing}"
-    if report.clears:
-        left = await _poll(lambda: _reported(operator.nodes), REPORT_S, min(lasts_s, 3))
-        assert not left, f"a report does not clear: {description}, and long afterwards {left}"
+    left = await _poll(lambda: _reported(operator.nodes), REPORT_S, min(lasts_s, 3))
+    assert not left, f"a report does not clear: {description}, and long afterwards {left}"
     writing.cancel()
     is_logged = any(report.logged in line.text for line in loop.log.lines if line.at > began)
     assert is_logged or not report.logged, f"a fault is not logged: {description}"

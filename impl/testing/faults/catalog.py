@@ -389,7 +389,8 @@ async def wrong_port(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
 async def reused_address(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     """Kill a node, and let another program answer at its peer address for a while."""
     node.kill()
-    async with stray_connections.listen_in_place_of(node, random):
+    with node.stand_ins:
+        await stray_connections.listen_in_place_of(node, random)
         yield f"{node} is killed, and another program gets its address"
     nemesis.restart(node)
 

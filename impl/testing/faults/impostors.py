@@ -41,20 +41,14 @@ async def run_impostor(system: System, selector: NodeSelector, kind: str) -> Non
     system.injector.record("impostor", node)
     system.may_report_data_loss = True
     impostor = _prepare(system, node, kind)
-
-    def give_way(_member: Node) -> None:
-        if not is_duplicate:
-            impostor.kill()
-
     with nemesis.occupy(node, "process"), system.traffic.busy():
         if not is_duplicate:
             node.kill()
-        node.before_start.append(give_way)  # the end of another fault may start the member early
+            node.stand_ins.callback(impostor.kill)
         impostor.start()
         await asyncio.sleep(LASTS_S)
         has_data = last_index(impostor.raft.server.log) > 0
         assert kind != "stranger" or not has_data, f"a stranger gets the data of {node}"
-        node.before_start.remove(give_way)
         impostor.kill()
         nemesis.restart(node)
 

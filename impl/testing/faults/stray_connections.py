@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from random import Random
 from typing import Any
@@ -60,9 +59,8 @@ async def connect(node: Node, peer: Node, random: Random) -> None:
     await asyncio.gather(*map(send, random.choices(_openings(hello, random), k=CONNECTIONS)))
 
 
-@asynccontextmanager
-async def listen_in_place_of(node: Node, random: Random) -> AsyncIterator[None]:
-    """Answer the connections to a stopped node as wrong programs would, during the block."""
+async def listen_in_place_of(node: Node, random: Random) -> None:
+    """Answer the connections to a stopped node as wrong programs would, until it starts."""
     loop, address = node.machine.loop, node.process.settings.peer_address
     machine = Machine("another program", loop, Disk(random))
 
@@ -75,15 +73,7 @@ async def listen_in_place_of(node: Node, random: Random) -> AsyncIterator[None]:
 
     listening = loop.create_server(Listener, address.host, address.port)
     server = await loop.create_task(listening, context=machine.context())
-
-    def give_way(_node: Node) -> None:
-        node.before_start = [each for each in node.before_start if each is not give_way]
-        server.close()
-
-    node.before_start.append(give_way)  # the end of another fault may start the node early
-    yield
-    if give_way in node.before_start:
-        give_way(node)
+    node.stand_ins.callback(server.close)
 
 
 def _openings(hello: Hello, random: Random) -> list[bytes]:

@@ -7,7 +7,7 @@ import logging
 import shutil
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import asdict, replace
 from functools import cache, partial
 from pathlib import Path
@@ -124,6 +124,8 @@ class Node(ABC):
         """Whether the supervisor keeps it running."""
         self.before_start: list[Callable[[Node], None]] = []
         """Called before each start, when ``flags`` can still be changed."""
+        self.stand_ins = ExitStack()
+        """The programs that have its address while it is down. They end when it starts."""
         self.on_start: list[Callable[[Node], None]] = []
         """Called when a process has loaded its data, before it runs."""
         self.observe: Callable[[Node, Step], None] | None = None
@@ -174,6 +176,7 @@ class Node(ABC):
     def start(self) -> None:
         """Start a process in the next iteration of the loop, unless one runs."""
         if self.task is None:
+            self.stand_ins.close()
             for prepare in self.before_start:
                 prepare(self)
             self.is_up, self.machine.is_dead = True, True
@@ -408,9 +411,6 @@ class EmbeddedNode(Node, Generic[H]):
     @abstractmethod
     def _create(self, **flags: Any) -> H:
         """Return the member for a new process."""
-
-    def problems(self) -> dict[str, Problem]:
-        return {problem.kind: problem for problem in self.process.health.problems()}
 
     async def call(self, begin: Callable[[], Awaitable[T]]) -> T:
         """Run a coroutine in the process. A crash meanwhile raises ``OutcomeUnknown``."""
