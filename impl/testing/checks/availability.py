@@ -65,14 +65,11 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
             lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
 
     system.situations.listeners.append(note_lagging)
-    system.injector.record(fault, victim)
     clients = asyncio.create_task(_use(system, others))
     await asyncio.sleep(random.uniform(0.005, 0.02))
-    async with system.injector.nemesis.inject(fault, victim, random) as description:
-        system.note(description)
+    async with system.injector.during(fault, victim, random) as description:
         problem = await clients
         await asyncio.sleep(lasts_s)
-    system.note(f"ends: {description}")
     problem = problem or await _use(system, others)
     system.situations.listeners.remove(note_lagging)
     assert lagging or not problem, (
@@ -89,37 +86,30 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
     await promptness.check_prompt(system.loop, system.voters())
     leader = system.node("leader")
     others = [node for node in system.voters() if node is not leader]
-    system.injector.record(fault, leader)
     system.traffic.background.start(system.traffic.burst(leader, 3))
     await asyncio.sleep(Random(variant).uniform(0, 0.03))
     await system.injector.until_replicating(leader)
-    async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
-        system.note(description)
+    async with system.injector.during(fault, leader, Random(variant)) as description:
         successor = await _await_successor(system, others, description)
         if fault in HOLD_UP_MESSAGES:  # it returns to a snapshot of writes that it has not answered
             await system.traffic.insist(successor, system.traffic.writing(b"failover"))
             await successor.ask("RAFT", "COMPACT")
             reset_links_of(system.loop, leader)
         await promptness.check_prompt(system.loop, others)
-    system.note(f"ends: {description}")
 
 
 async def _fail_quorum(system: System, fault: str, random: Random) -> None:
     """Leave the leader links to a bare majority, in which a node fails. Another has a quorum."""
     await promptness.check_prompt(system.loop, system.voters())
-    leader, nemesis = system.node("leader"), system.injector.nemesis
+    leader = system.node("leader")
     followers = [node for node in system.voters() if node is not leader]
     victim, *others = random.sample(followers, len(followers))
     unreachable = others[len(system.voters()) // 2 - 1 :]
     system.note(f"{leader} cannot reach {', '.join(map(str, unreachable))}")
-    system.injector.record(fault, victim)
-    ways = [(str(leader), str(node)) for node in unreachable]
-    with nemesis.partition({*ways, *(way[::-1] for way in ways)}):
-        async with nemesis.inject(fault, victim, random) as description:
-            system.note(description)
+    with system.injector.nemesis.separate([leader], unreachable):
+        async with system.injector.during(fault, victim, random) as description:
             successor = await _await_successor(system, others, description)
             await system.traffic.insist(successor, system.traffic.writing(b"failover"))
-    system.note(f"ends: {description}")
 
 
 async def _await_successor(system: System, nodes: list[ServerNode], fault: str) -> ServerNode:

@@ -8,11 +8,10 @@ from __future__ import annotations
 import asyncio
 
 from impl.testing.checks.history import TOLERANCE_MS, History
-from impl.testing.checks.recovery import RECOVERY_S
+from impl.testing.checks.recovery import RECOVERY_S, check_clears
 from impl.testing.faults.injection import Injector
 from impl.testing.faults.points import Point
 from impl.testing.monitors.committed_log import CommittedLog
-from impl.testing.simulator.background import until
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import ServerNode
 
@@ -82,8 +81,7 @@ class ClusterTime:
             records = self._history.latest.records
             return [place for place, record in records.items() if 0 < record.expires_at < now_ms]
 
-        await until(self._loop, lambda: not overdue(), RECOVERY_S)
-        assert not overdue(), f"expired keys stay: {overdue()}"
+        await check_clears(self._loop, "expired keys stay", overdue)
 
     async def check_fast_clock_is_outvoted(self, leader: ServerNode) -> None:
         """Check that a fast clock in a healed cluster costs what it gains in half a second."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from itertools import compress, permutations
 from pathlib import Path
@@ -51,6 +51,14 @@ LOCAL_ATTRIBUTES = {
 """The attributes of the key-value store that are not replicated, each with the reason."""
 
 
+async def check_clears(
+    loop: NetworkLoop, problem: str, find: Callable[[], object], within_s: float = RECOVERY_S
+) -> None:
+    """Wait until ``find`` returns no case of a problem. Otherwise fail with what it returns."""
+    await until(loop, lambda: not find(), within_s)
+    assert not find(), f"{problem}: {find()}"
+
+
 async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
     """Wait until the nodes follow one leader and have applied the same entries."""
     deadline = loop.time() + RECOVERY_S
@@ -83,7 +91,7 @@ async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         return "a connection hangs" if hangs else ""
 
     if unrest():
-        assert await until(loop, lambda: not unrest(), RECOVERY_S), f"a fault lasts: {unrest()}"
+        await check_clears(loop, "a fault lasts", unrest)
         await asyncio.sleep(AFTERMATH_S)
         await agree(loop, nodes)
 
@@ -96,7 +104,7 @@ async def check_reconnected(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         pairs = permutations(nodes, 2)
         return [f"{a} misses {b}" for a, b in pairs if b.member in a.process.peers.failures()]
 
-    assert await until(loop, lambda: not missing(), RECONNECT_S), f"slow to reconnect: {missing()}"
+    await check_clears(loop, "slow to reconnect", missing, RECONNECT_S)
 
 
 def check_replicas(nodes: Sequence[Node]) -> None:
@@ -143,17 +151,16 @@ async def check_resources(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> Non
     """Check that nothing is kept for clients that have gone, and no file that is not needed."""
     for node in nodes:
         # A node also makes requests of its own, so it need only be idle for a moment.
-        is_idle = await until(loop, partial(_is_idle, node), RECOVERY_S)
-        assert is_idle, f"{node} keeps clients that have gone"
+        await check_clears(loop, f"{node} keeps clients that have gone", partial(_clients, node))
         status = node.server.status()
         assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
         snapshots = [path.name for path in (node.data / "snapshots").iterdir() if not path.suffix]
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
 
 
-def _is_idle(node: ServerNode) -> bool:
+def _clients(node: ServerNode) -> int:
     status = node.server.status()
-    return not status.clients + status.queued
+    return status.clients + status.queued
 
 
 async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
@@ -167,8 +174,7 @@ async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> 
             if not peer.connected
         ]
 
-    await until(loop, lambda: not missing(), RECOVERY_S)
-    assert not missing(), f"a status lists a missing peer: {', '.join(missing())}"
+    await check_clears(loop, "a status lists a missing peer", missing)
 
 
 async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
@@ -177,8 +183,7 @@ async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
     def busy() -> list[str]:
         return [str(node) for node in nodes if node.raft.queued or node.raft.queued_bytes]
 
-    await until(loop, lambda: not busy(), RECOVERY_S)
-    assert not busy(), f"requests stay queued without any client: at {busy()}"
+    await check_clears(loop, "requests stay queued without any client", busy)
 
 
 async def check_compacted(
@@ -214,8 +219,7 @@ async def check_metadata_stored(loop: NetworkLoop, nodes: Sequence[ServerNode]) 
             if not any(index >= committed[node] for index, _ in evidence.get("history", ())):
                 yield f"the marks of {node}"
 
-    await until(loop, lambda: not any(outdated()), RECOVERY_S)
-    assert not any(outdated()), f"a file stays outdated: {', '.join(outdated())}"
+    await check_clears(loop, "a file stays outdated", lambda: next(outdated(), None))
 
 
 async def check_descriptors(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
@@ -228,8 +232,7 @@ async def check_descriptors(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         peers = {str(node): node.process.peers for node in nodes}
         return [name for name, its in peers.items() if len(its.descriptors()) > 2 * len(its.links)]
 
-    await until(loop, lambda: not leaking(), RECOVERY_S)
-    assert not leaking(), f"unused connections between peers stay open: at {leaking()}"
+    await check_clears(loop, "unused connections between peers stay open", leaking)
 
 
 async def check_closed_connections(loop: NetworkLoop) -> None:
@@ -246,8 +249,7 @@ async def check_closed_connections(loop: NetworkLoop) -> None:
             if not machine.is_dead
         ]
 
-    await until(loop, lambda: not alive(), RECOVERY_S)
-    assert not alive(), f"closed connections stay in memory: {alive()}"
+    await check_clears(loop, "closed connections stay in memory", alive)
 
 
 def check_logs(log: Log, *, allow_data_loss: bool = False) -> None:

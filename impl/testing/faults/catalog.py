@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from dataclasses import dataclass
+from itertools import product
 from random import Random
 from typing import Any
 
@@ -66,6 +67,13 @@ class Nemesis:
         yield
         self._partitions -= Counter(links)
         self.loop.cut -= links - self._partitions.keys()
+
+    @contextmanager
+    def separate(self, some: Iterable[object], others: Iterable[object]) -> Iterator[None]:
+        """Cut all links between two groups of nodes, in both directions, during the block."""
+        links = {*product(map(str, some), map(str, others))}
+        with self.partition(links | {(to, source) for source, to in links}):
+            yield
 
     def restart(self, node: Node) -> None:
         """Start a node, unless it has been removed from the cluster meanwhile."""
@@ -327,7 +335,7 @@ async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
     await asyncio.sleep(1.5)
     await node.stop()
     node.restore(copy)
-    with nemesis.partition(_links_from(nemesis, node) | _links_to(nemesis, node)):
+    with nemesis.separate([node], nemesis.cluster.others(node)):
         for _ in range(restarts):
             node.start()
             await asyncio.sleep(0.3)
@@ -344,13 +352,10 @@ def _links_from(nemesis: Nemesis, node: Node) -> set[Direction]:
     return {(str(node), str(other)) for other in nemesis.cluster.others(node)}
 
 
-def _links_to(nemesis: Nemesis, node: Node) -> set[Direction]:
-    return {(to, source) for source, to in _links_from(nemesis, node)}
-
-
 @fault("network")
 async def isolate(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    out, back = _links_from(nemesis, node), _links_to(nemesis, node)
+    out = _links_from(nemesis, node)
+    back = {(to, source) for source, to in out}
     variants = (out, "cannot send to"), (back, "cannot hear"), (out | back, "is isolated from")
     links, effect = random.choice(variants)
     with nemesis.partition(links):
@@ -362,15 +367,14 @@ async def partition(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterat
     """Split the cluster in two, with the node in the largest possible minority."""
     others = [str(other) for other in nemesis.cluster.others(node)]
     minority = [str(node), *random.sample(others, max(0, len(others) // 2 - 1))]
-    links = {(one, other) for one in minority for other in others if other not in minority}
-    with nemesis.partition(links | {(to, source) for source, to in links}):
+    with nemesis.separate(minority, {*others} - {*minority}):
         yield f"a partition separates {', '.join(minority)} from the other nodes"
 
 
 @fault("network")
 async def cut_link(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     other = random.choice(nemesis.cluster.others(node) or ["clients"])
-    with nemesis.partition({(str(node), str(other)), (str(other), str(node))}):
+    with nemesis.separate([node], [other]):
         yield f"{node} and {other} cannot reach each other"
 
 

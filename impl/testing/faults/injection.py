@@ -257,16 +257,22 @@ class Injector:
 
     @asynccontextmanager
     async def _active(self, name: str, node: Node, details: Random) -> AsyncIterator[None]:
-        self.record(name, node)
         self.active.append((name, node))
         with self._traffic.busy():
-            async with self.nemesis.inject(name, node, details) as description:
-                self._timeline.note(description)
+            async with self.during(name, node, details):
                 yield
                 if name in HOLD_UP_MESSAGES and details.random() < 0.5:
                     self._timeline.note(f"the messages that {node} has missed are lost")
                     reset_links_of(self._cluster.loop, node)
         self.active.remove((name, node))
+
+    @asynccontextmanager
+    async def during(self, name: str, node: Node, details: Random) -> AsyncIterator[str]:
+        """Keep a fault active during the block, without any load, and yield its description."""
+        self.record(name, node)
+        async with self.nemesis.inject(name, node, details) as description:
+            self._timeline.note(description)
+            yield description
         self._timeline.note(f"ends: {description}")
 
     def record(self, name: str, node: Node) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.replicated import Replicated
 from impl.errors import ClientError, Stopped, TooLarge
-from impl.testing.checks.recovery import RECOVERY_S, agree, check_quiet
+from impl.testing.checks.recovery import RECOVERY_S, agree, check_clears, check_quiet
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.objects.call_history import CallHistory, UserCall
 from impl.testing.objects.plain_objects import PlainObject
@@ -86,8 +86,7 @@ class ConcurrentUse:
         def problems() -> list[str]:
             return [text for node in cluster.nodes for text in node.host.status().problems]
 
-        await until(cluster.loop, lambda: not problems(), RECOVERY_S)
-        assert not problems(), f"a healed cluster reports problems: {problems()}"
+        await check_clears(cluster.loop, "a healed cluster reports problems", problems)
 
     async def _fail(self, fault: str) -> None:
         cluster, random, nemesis = self._cluster, self._random, Nemesis(self._cluster)

@@ -84,9 +84,7 @@ async def _cut_off_for_long(system: System, node: ServerNode, random: Random) ->
     await traffic.cache(node, key)
     blocked = asyncio.create_task(node.ask("XREAD", "BLOCK", 0, "STREAMS", "watch:none", "$"))
     await asyncio.sleep(members.READ_S)
-    system.injector.record("partition", node)
-    async with system.injector.nemesis.inject("partition", node, random) as description:
-        system.note(description)
+    async with system.injector.during("partition", node, random):
         await asyncio.sleep(ELECTION_S)
         await traffic.request(system.node("leader"), traffic.writing(key))
         await asyncio.sleep(cut_off_s(node) + 0.5)

@@ -58,9 +58,7 @@ async def compact(system: System, lagging: ServerNode) -> None:
     system.note(f"{leader} is asked to compact its log")
     async with AsyncExitStack() as faults:
         if is_possible and lagging is not leader:
-            injector.record("drop_messages", lagging)
-            fault = injector.nemesis.inject("drop_messages", lagging, Random(0))
-            system.note(await faults.enter_async_context(fault))
+            await faults.enter_async_context(injector.during("drop_messages", lagging, Random(0)))
         with suppress(TimeoutError):
             async with asyncio.timeout(COMPACTION_S):
                 traffic.fall_silent()

@@ -59,8 +59,7 @@ async def start_stale_copy(
     node.restore(copy_of(node))
     clients = node.flags["listen_clients"]
     node.flags["listen_clients"] = f"127.0.0.1:{5000 + node.member}"  # alone, it serves old data
-    links = {(str(node), str(other)) for other in operator.others(node) if is_isolated}
-    with system.injector.nemesis.partition(links | {(to, source) for source, to in links}):
+    with system.injector.nemesis.separate([node], operator.others(node) if is_isolated else []):
         node.start()
         await asyncio.sleep(BOOTSTRAP_WAIT_S + 1 if is_isolated else 0)
     await asyncio.sleep(2 * CONTACT_S)
