@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from random import Random
 
+from impl.store.data.revisions import ALL
 from impl.testing.checks import availability, fault_reports
 from impl.testing.checks.cluster_time import CLOCK_FAULTS
 from impl.testing.example.system_under_test import NodeSelector, System
@@ -82,6 +83,7 @@ async def _cut_off_for_long(system: System, node: ServerNode, random: Random) ->
     """Let a partition outlast all timeouts, while clients of the node wait for changes."""
     traffic, key = system.traffic, system.traffic.generator.key()
     await traffic.cache(node, key)
+    position = node.store.timeline.revision, ALL
     blocked = asyncio.create_task(node.ask("XREAD", "BLOCK", 0, "STREAMS", "watch:none", "$"))
     await asyncio.sleep(members.READ_S)
     async with system.injector.during("partition", node, random):
@@ -89,7 +91,8 @@ async def _cut_off_for_long(system: System, node: ServerNode, random: Random) ->
         await traffic.request(system.node("leader"), traffic.writing(key))
         await asyncio.sleep(cut_off_s(node) + 0.5)
         reply = blocked.result() if blocked.done() else "no reply"
-        assert str(reply).startswith(("TRYAGAIN", "TRIMMED")), (
+        is_trimmed = str(reply).startswith("TRIMMED") and system.history.may_be_trimmed(position)
+        assert is_trimmed or str(reply).startswith("TRYAGAIN"), (
             f"a node that is cut off does not end a blocked XREAD: {node} gives {reply}"
         )
 
