@@ -11,6 +11,7 @@
 ``disk``               slow, hung, full and failing disks
 ``disks``              applies those faults to the file operations of each machine
 ``log_capture``        the log lines of all nodes
+``scripts``            runs Lua scripts without a child process
 ``nodes``              a server or a replica under a supervisor
 ``clusters``           the nodes of one cluster, and an operator's commands
 """

@@ -28,10 +28,6 @@ from impl.replica import Replica
 from impl.store.config.sources import configure
 from impl.store.data.store import KeyValueStore
 from impl.store.monitoring.readiness import why_not_ready
-from impl.store.redis.scripts.calls import Calls
-from impl.store.redis.scripts.messages import Answer, Progress
-from impl.store.redis.scripts.runner import Worker
-from impl.store.scripting import lua, prediction
 from impl.store.server.limits import ServerLimits
 from impl.store.server.server import StoreServer
 from impl.testing.monitors.timers import TimerContract
@@ -40,7 +36,8 @@ from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.disks import Disks
 from impl.testing.simulator.names import SimulatedResolver
 from impl.testing.simulator.network import NetworkLoop
-from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
+from impl.testing.simulator.scripts import InProcess
+from impl.testing.simulator.virtual_time_loop import Machine
 from spec.events import Effects, Event, Restart
 from spec.properties.base import Step
 from spec.state import Server as RaftState
@@ -302,35 +299,6 @@ class Node(ABC):
         shutil.rmtree(self.place)
         content.rename(self.place)
         self.settle()
-
-
-class InProcess(Worker):
-    """Runs Lua scripts in this process instead of a child."""
-
-    is_ready = True
-
-    def __init__(self, takes_s: float = 0) -> None:
-        self._takes_s = takes_s
-
-    def start(self) -> None:
-        """Start no process."""
-
-    async def run(self, calls: Calls) -> Progress:
-        def ask(progress: Progress) -> Answer:
-            for args in progress.predicted:
-                calls.execute(args)
-            return calls.answer(progress.call)
-
-        machine = CURRENT_MACHINE.get()
-        if takes_s := self._takes_s + (machine.disk.stall_of("a script") if machine else 0):
-            await asyncio.sleep(takes_s)
-        if ask(last := lua.run(calls.start(), ask)).limit is None and machine:
-            # A wrong prediction would otherwise show only if the script happens to read it.
-            shards = prediction._store.database(0).records
-            predicted = {key: record for shard in shards for key, record in shard.items()}
-            if calls._records([*predicted]) not in (predicted, None):
-                machine.loop.errors.append(f"a script's keys are not as predicted: {[*predicted]}")
-        return last
 
 
 class ServerNode(Node):

@@ -25,7 +25,7 @@ from impl.store.redis.scripts import eval_commands as scripts
 from impl.store.redis.scripts.calls import Calls
 from impl.store.redis.scripts.eval_commands import ATTEMPTS
 from impl.store.redis.scripts.runner import Worker
-from impl.testing.simulator.nodes import InProcess
+from impl.testing.simulator.scripts import InProcess
 from tests.impl import DATA
 from tests.support.redis_commands import (
     DATA_COMMANDS,

@@ -19,7 +19,7 @@ from impl.store.redis.scripts import entry_preparation
 from impl.store.redis.scripts.prepared_batches import PreparedBatch
 from impl.testing.checks.recovery import check_closed_connections
 from impl.testing.simulator import network
-from impl.testing.simulator.nodes import InProcess
+from impl.testing.simulator.scripts import InProcess
 from spec.log import last_index
 from tests.support.redis_commands import Server
 
