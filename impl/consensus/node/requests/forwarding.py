@@ -78,8 +78,8 @@ class Forwarding:
                 self.writes.distribute(sent.writes, decoded, index)
             case ForwardFailed(unknown=True, reason=reason):
                 self.writes.fail(sent.writes, Unknown(reason))
-            case ForwardFailed():  # certainly not executed, so they may be sent again
-                self.writes.put_back(sent.writes)
+            case ForwardFailed(reason=reason):
+                self.writes.retry(sent.writes, NotDone(reason))
             case _:
                 assert_never(answer)
 

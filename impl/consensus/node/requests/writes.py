@@ -72,6 +72,7 @@ class Writes:
 
     def __post_init__(self) -> None:
         self.queue: deque[PendingWrite] = deque()
+        """In the order of their deadlines."""
         self._open: deque[Batch] = deque()
         self.queued_bytes = 0
         self.on_queued: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda commands: commands
@@ -142,10 +143,21 @@ class Writes:
         return taken
 
     def put_back(self, writes: Sequence[PendingWrite]) -> None:
-        """Put writes that were certainly not executed at the front of the queue."""
+        """Undo a ``take``."""
         self.queue.extendleft(reversed(writes))
         self.queued_bytes += sum([write.size for write in writes])
         self.schedule_turn()
+
+    def retry(self, writes: Sequence[PendingWrite], reason: NotDone) -> None:
+        """Queue writes again that were sent, and certainly not executed.
+
+        A late one fails instead, since a batch lasts as long as its newest write. So does one that
+        is not this node's to forward.
+        """
+        now = self.clock.now()
+        self.put_back([w for w in writes if w.deadline > now and not w.is_for_leader])
+        self.queue = deque(sorted(self.queue, key=lambda write: write.deadline))
+        self.fail([w for w in writes if w.deadline <= now or w.is_for_leader], reason)
 
     # --- Answers ------------------------------------------------------------------------------
 
@@ -204,9 +216,7 @@ class Writes:
         while batches and batches[0].term < term:
             lost += batches.popleft().writes
         if lost:
-            self.put_back([write for write in lost if not write.is_for_leader])
-            replaced = NotDone("another leader has replaced the entry")
-            self.fail([write for write in lost if write.is_for_leader], replaced)
+            self.retry(lost, NotDone("another leader has replaced the entry"))
         if batches and batches[0].index == index and batches[0].term == term:
             writes = batches.popleft().writes
             arrived_at = writes[0].deadline - self.timing.request_s

@@ -10,7 +10,7 @@ import pytest
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.persistence import STUCK_S
 from impl.consensus.node.requests.pending import Done, NotDone, Unknown
-from impl.consensus.transport.wire import Impossible
+from impl.consensus.transport.wire import ForwardFailed, Impossible
 from impl.store.data.preconditions import conditional
 from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse, TimeoutNow
@@ -236,6 +236,45 @@ def test_a_forwarded_write_is_not_sent_again_after_its_leader_stops() -> None:
     cluster.call(leader, cluster[leader].process.peers.flush)
     cluster.run(0.01)
     cluster.crash(leader)
+    cluster.check_recovery()
+
+
+def refuse_forwarded_writes(cluster, leader, follower) -> None:
+    """Let a follower hear, all at once, that its leader has executed none of its open writes."""
+    node = cluster.nodes[follower]
+
+    def receive_all() -> None:
+        for number in [*node._forwarding._sent]:
+            node.receive(leader, ForwardFailed(request_id=number, unknown=False, reason="busy"))
+
+    cluster.call(follower, receive_all)
+
+
+def test_a_write_that_is_queued_again_times_out_before_newer_ones() -> None:
+    timeouts = {"election_timeout_min": "1s", "election_timeout_max": "1200ms"}
+    cluster, leader, follower, _ = begin(request_timeout="2s", **timeouts)
+    cluster.lost = cluster.ways(follower)
+    older = cluster.write(follower, b"SET", b"a", b"1")
+    cluster.run(0.8)
+    newer = cluster.write(follower, b"SET", b"a", b"2")
+    cluster.run(0.7)
+    assert cluster.nodes[follower].leader is None
+    refuse_forwarded_writes(cluster, leader, follower)
+    cluster.run(0.6)
+    assert (older.is_void, newer.is_void) == (True, False)
+    cluster.check_recovery()
+
+
+def test_a_write_is_not_forwarded_again_after_its_deadline() -> None:
+    cluster, leader, follower, _ = begin(request_timeout="800ms")
+    cluster.lost = {(follower, leader)}
+    older = cluster.write(follower, b"SET", b"a", b"1")
+    cluster.run(0.5)
+    newer = cluster.write(follower, b"SET", b"a", b"2")
+    for wait_s in 0.1, 0.4:  # after the first refusal, they share a message
+        cluster.run(wait_s)
+        refuse_forwarded_writes(cluster, leader, follower)
+    assert (older.is_void, newer.is_void) == (True, False)
     cluster.check_recovery()
 
 
