@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 
+from impl.consensus.clock.cluster import ROUND_S
 from impl.testing.checks.history import TOLERANCE_MS, History
 from impl.testing.checks.recovery import RECOVERY_S, check_clears
 from impl.testing.faults.injection import Injector
@@ -85,8 +86,7 @@ class ClusterTime:
 
     async def check_fast_clock_is_outvoted(self, leader: ServerNode) -> None:
         """Check that a fast clock in a healed cluster costs what it gains in half a second."""
-        if self._injector.disturbances & CLOCK_FAULTS:
-            return  # the clocks may still differ
+        await asyncio.sleep(2 * ROUND_S)  # until the nodes have compared their clocks
         self._injector.record("clock_drift", leader)
         began_ms = leader.raft.time.now_ms() - self._loop.true_ms()
         leader.speed, ends_at = FAST, self._loop.now + FAST_S

@@ -11,10 +11,10 @@ from spec.state import Leader, ServerId
 
 
 class MemberChangeMonitor:
-    """A change is wanted no earlier than its new server runs. A quorum must have answered since."""
+    """A quorum must have answered since the new server runs, or since a removal was asked for."""
 
     def __init__(self, cluster: Operator) -> None:
-        self._loop = cluster.loop
+        self._loop, self._dismissed_at = cluster.loop, cluster.dismissed_at
         self._began_at: dict[ServerId, float] = {}
         """When each server first ran."""
         cluster.for_each_node(lambda node: node.on_start.append(self._on_start))
@@ -28,7 +28,9 @@ class MemberChangeMonitor:
         if not joint.new or before.configuration.new or not isinstance(before.role, Leader):
             return
         joining = joint.new - joint.old
-        since = max((self._began_at.get(server, 0) for server in joining), default=0)
+        began = [self._began_at.get(server, 0) for server in joining]
+        dismissed = [self._dismissed_at.get(member_of(s), 0) for s in joint.old - joint.new]
+        since = max(began or dismissed, default=0)
         ways = {server: (f"n{member_of(server)}", str(node)) for server in members(joint)}
         heard = {server for server in ways if self._loop.arrived_at.get(ways[server], 0) >= since}
         replaced = {s for s in joint.old if member_of(s) in map(member_of, joining)}

@@ -210,6 +210,8 @@ class Operator(Cluster[ServerNode]):
         self.ports = [node.clients for node in self.nodes]
         """The ports that clients use. The list follows the membership."""
         self.removed: list[ServerNode] = []
+        self.dismissed_at: dict[int, float] = {}
+        """When the operator began to remove a member, by its number."""
 
     def _create(self, member: int, port: int) -> ServerNode:
         return ServerNode(self.loop, self._disks, member, port)
@@ -239,6 +241,7 @@ class Operator(Cluster[ServerNode]):
 
     async def remove(self, old: ServerNode) -> None:
         """Remove a voter, and stop it."""
+        self.dismissed_at[old.member] = self.loop.now
         await self._change(("REMOVE", str(old.member)), lambda: self._is_removed(old))
         await self._retire(old)
 
