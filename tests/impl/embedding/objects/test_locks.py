@@ -290,3 +290,12 @@ async def test_asking_again_for_a_granted_lease_extends_it(locks, entries):
         assert await store.acquire(request)
         await asyncio.sleep(0.7)
     assert await locks.leader("e") == "a"
+
+
+@on_both
+async def test_a_late_release_leaves_the_lock_with_its_next_holder(locks, entries):
+    store, request = locks._lease_store(), LockRequest("x", 1, 1, "former", "former")
+    assert await store.acquire(request) is not None
+    async with locks.election("x", "next"):
+        await store.release(request)
+        assert await locks.leader("x") == "next"

@@ -171,6 +171,17 @@ def test_a_follower_runs_a_short_script_beside_a_slow_one(run_apart, worker_take
     run_apart(scenario)
 
 
+def test_a_script_that_outlasts_its_request_is_not_logged(run_apart, worker_takes_time):
+    async def scenario(operator, leader, *_):
+        slow = asyncio.create_task(leader.ask(*SCRIPT, "1.3"))
+        await asyncio.sleep(0.8)
+        assert await leader.ask("APPEND", "text", "abc") == 3
+        assert (await slow).startswith("TRYAGAIN")
+        assert await leader.ask("MGET", "n", "text") == [None, b"abc"]
+
+    run_apart(scenario, request_timeout="1s")
+
+
 @pytest.mark.parametrize("writes", ["'SET'", "'S' .. 'ET'"], ids=["named", "hidden"])
 def test_a_script_that_counts_keys_is_atomic_while_workers_start(run_apart, monkeypatch, writes):
     monkeypatch.setattr(InProcess, "is_ready", False)
