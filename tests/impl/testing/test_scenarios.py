@@ -97,3 +97,12 @@ def test_the_warning_of_a_quota_does_not_count_as_the_report_of_a_fault() -> Non
         state.start(size=3, seed=0, deployment={}, limits={"store.quota": 20_000}, clients=[])
         machine.system.run(machine.system.node(1).ask("SET", "large", 16_000 * "x"))
         state.lasting_fault(fault="crash", node=1)
+
+
+@pytest.mark.slow
+def test_a_client_that_knows_only_removed_nodes_may_wait_for_a_lock_in_vain() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=2, seed=2, deployment={}, limits={}, clients=["locks"])
+        state.busy_clients(wait=0.8)
+        state.remove_member(node=1, replace=True, wait=0.01)
+        state.remove_member(node=1, replace=False, wait=0.8)
