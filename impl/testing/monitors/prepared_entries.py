@@ -17,6 +17,7 @@ from impl.testing.checks.versions import records_of
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.monitors.taps import tap
 from impl.testing.simulator.nodes import Node
+from spec.log import last_index
 
 Commands = Sequence[bytes]
 
@@ -27,16 +28,20 @@ class PreparedEntries:
     def __init__(self, log: CommittedLog, history: History) -> None:
         self._history = history
         self._expected: dict[tuple[int, tuple[bytes, ...]], tuple[int, Mapping[Any, Any]]] = {}
+        self._times: dict[tuple[int, tuple[bytes, ...]], set[int]] = {}
+        """When scripts have run, by the index and the commands of their entry."""
         log.on_entry.append(self._check)
 
     def watch(self, node: Node) -> None:
         """Monitor the process that has just started. Use it in ``Node.on_start``."""
         preparer = node.raft._proposer.preparation.preparer
-        tap(preparer, "prepare", partial(self._prepare, node.state_machine))
+        tap(preparer, "prepare", partial(self._prepare, node))
 
     def _prepare(
-        self, store: Any, prepare: Callable[..., bool], draft: Draft, done: Callable[..., None]
+        self, node: Any, prepare: Callable[..., bool], draft: Draft, done: Callable[..., None]
     ) -> bool:
+        store, index = node.state_machine, last_index(node.raft.server.log) + 1
+        has_scripts = node.raft._proposer.preparation.preparer.is_needed(draft.commands)
         make_copy, states = store.copy, []
 
         def copy(*arguments: Any) -> Any:
@@ -51,12 +56,16 @@ class PreparedEntries:
 
         def on_done(commands: Commands) -> None:
             self._expected[draft.time_ms, tuple(commands)] = states[0]
+            if has_scripts:  # other commands may also be proposed without a preparation
+                self._times.setdefault((index, tuple(commands)), set()).add(draft.time_ms)
             done(commands)
 
         with patch.object(store, "copy", copy):
             return prepare(draft, on_done)
 
     def _check(self, index: int, time_ms: int, commands: Commands) -> None:
+        times = self._times.pop((index, tuple(commands)), {time_ms})
+        assert time_ms in times, f"scripts have not run at their entry's time: at index {index}"
         expected = self._expected.pop((time_ms, tuple(commands)), None)
         states = ((each.revision, each.records) for each in self._history.versions_of_last_entry())
         assert expected is None or expected in states, (
