@@ -469,8 +469,8 @@ PROGRAMS = {
     "2df8f548": {**COMMON, **{name: keeper(*each) for name, each in VALUES_OF_0_5.items()}},
 }
 """By the commit of the release."""
-PROGRAMS["f3cbb8a8"] = PROGRAMS["2df8f548"]
-EXACT = "2df8f548", "f3cbb8a8"
+PROGRAMS["74e265a8"] = PROGRAMS["f3cbb8a8"] = PROGRAMS["2df8f548"]
+EXACT = "2df8f548", "f3cbb8a8", "74e265a8"
 """The programs of these releases get values that are identical, and not only equal."""
 
 
