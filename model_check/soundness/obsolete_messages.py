@@ -1,4 +1,4 @@
-"""Verify the conditions under which a search may drop and merge messages, and drop facts.
+"""Verify the conditions under which a search may drop and merge messages.
 
 For every receiver p, every state s that p ever had, and *every* message m to p ever sent, those
 dropped and those sent later included:
@@ -11,29 +11,22 @@ dropped and those sent later included:
   representative still have one representative or are both obsolete;
 * all this commutes with renaming.
 
-And for every fact f ever recorded, if p in s is past f:
-
-* p stays past f along every step, and no fact that p records on it conflicts with f;
-* s does not conflict with f, and no property quantifies over f and more than one other value;
-* all this commutes with renaming.
-
-A witness that is true of a dropped message or fact may be *hidden*. That matters only if the search
-has not reached it otherwise, so it is recorded for the caller.
+A witness that is true of a dropped message may be *hidden*. That matters only if the search has not
+reached it otherwise, so it is recorded for the caller.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import permutations
 
 import numpy as np
 
-from model_check.core.arrays import Words, unique, view
+from model_check.core.arrays import Words, unique
 from model_check.core.model_calls import outcomes_of
-from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property, Witness
+from model_check.core.properties import NO_EXCEPTION, AnyStep, Property, Witness
 from model_check.core.reductions import SideConditionFailure
-from model_check.core.transitions import LATER, MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
-from model_check.core.values import Content, Numbering, same
+from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
+from model_check.core.values import Content, same
 from model_check.soundness.read_set_cache import ReadSetCache
 
 LOW = (1 << 32) - 1
@@ -44,8 +37,8 @@ MAX_VERDICTS = 1 << 18
 RENAMED = "obsolete and merged messages are the same after renaming the processes"
 
 
-class RelevanceCheck:
-    """Verifies that a finished search was right to drop or merge messages, and to drop facts."""
+class MessageCheck:
+    """Verifies that a finished search was right to drop or merge messages."""
 
     def __init__(
         self,
@@ -54,19 +47,8 @@ class RelevanceCheck:
         poll: Callable[[], None] = lambda: None,
     ) -> None:
         """``properties`` are those that the search has checked; ``poll`` enforces its limits."""
-        self.transitions, self._poll, self._sets = transitions, poll, Numbering[frozenset[int]]()
-        self._taken = self._all_steps()
-        asked = view(transitions.struct.steps.questions).reshape(-1, 3).astype(np.int64)
-        asked = asked[asked[:, 0] != LATER]
-        asked[:, 2] //= 2
-        is_running = np.array([state is not STOPPED for _, state in transitions.states])
-        self._asked = asked[is_running[asked[:, 0]]]
-        """The questions of the search: a state, a token, and the token that was kept."""
-        all_properties = [*properties]
-        self.properties = [prop for prop in all_properties if prop.speaks_of(AnyFact)]
-        self.of_steps = [
-            c for c in all_properties if c.speaks_of(AnyStep) and c is not NO_EXCEPTION
-        ]
+        self.transitions, self._poll = transitions, poll
+        self.of_steps = [c for c in properties if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
         self.stride = 1 if checked <= MAX_VERDICTS else 64
         """Steps that the search skips are checked in one out of this many states."""
@@ -77,30 +59,8 @@ class RelevanceCheck:
         self.hidden: dict[str, SideConditionFailure] = {}
         """For each witness that may be hidden, the condition that fails if it was not reached."""
 
-    def _all_steps(self) -> Words:
-        """Return each step under each process permutation, as (before, after, recorded facts)."""
-        transitions, facts = self.transitions, {*self.transitions.facts()}
-        steps = {
-            (state, step.after, self._sets.of(frozenset(facts.intersection(step.added))))
-            for (state, _), some in transitions.steps.items()
-            for step in some
-        }
-        before, after, recorded = np.array([*steps], np.int64).reshape(-1, 3).T
-        states, tokens = transitions.state_orbits.images(), transitions.token_orbits.images()
-        sets = [
-            [self._sets.of(frozenset(image)) for image in tokens[[*one]].T.tolist()]
-            for one in [*self._sets.all]
-        ]
-        renamed_sets = np.array(sets, np.int64).reshape(-1, states.shape[1])[recorded]
-        return np.stack([states[before], states[after], renamed_sets], axis=-1).reshape(-1, 3)
-
     def failures(self) -> Iterator[SideConditionFailure]:
-        """Yield every violated condition: first those about messages, then those about facts."""
-        yield from self._verify_messages()
-        yield from self._verify_facts()
-
-    def _verify_messages(self) -> Iterator[SideConditionFailure]:
-        """Verify the conditions about messages."""
+        """Yield every violated condition."""
         transitions = self.transitions
         if not self._all_messages():
             yield from transitions.failures
@@ -182,7 +142,7 @@ class RelevanceCheck:
     def _compare_with_search(self, table: Words) -> None:
         """Report each message that the search has dropped or merged otherwise than the table."""
         transitions = self.transitions
-        used, asked, kept = self._asked[np.isin(self._asked[:, 1], self._all_messages())].T
+        used, asked, kept = transitions.answers_about(self._all_messages()).T
         for i in np.flatnonzero(
             table[used, asked] != np.where(kept == NONE, OBSOLETE, kept)
         ).tolist():
@@ -265,7 +225,10 @@ class RelevanceCheck:
         column: Words,
     ) -> Iterator[SideConditionFailure]:
         """Verify that no step revives an obsolete message, or separates two equivalent ones."""
-        first, last, _ = self._taken.T
+        taken = self.transitions.steps.items()
+        pairs = {(state, step.after) for (state, _), some in taken for step in some}
+        images = self.transitions.state_orbits.images()
+        first, last = images[np.array([*pairs], np.int64).reshape(-1, 2).T].reshape(2, -1)
         moves = unique((first << 32 | last)[np.isin(first, states) & (first != last)])
         ordered = np.searchsorted(states, np.column_stack([moves >> 32, moves & LOW]))
         identity = np.array(messages, np.int64)
@@ -285,112 +248,6 @@ class RelevanceCheck:
             ):
                 for i, j in np.argwhere(violated)[:1].tolist():
                     yield SideConditionFailure("obsolete", condition, states[after[i]], messages[j])
-
-    # --- Facts ------------------------------------------------------------------------------------
-
-    def _verify_facts(self) -> Iterator[SideConditionFailure]:
-        """Verify that no fact that the search has dropped could still violate a property."""
-        transitions = self.transitions
-        facts = transitions.facts()
-        if not facts:
-            return
-        column = {fact: j for j, fact in enumerate(facts)}
-        past, is_asymmetric = self._past(facts, column)
-        self.pairs += past.size
-
-        def failures(condition: str, violated: Words) -> Iterator[SideConditionFailure]:
-            for state, j in np.argwhere(violated)[:1].tolist():
-                yield SideConditionFailure("obsolete", condition, state, facts[j])
-
-        used = np.zeros_like(past)
-        for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
-            used[state, column[fact]] = past[state, column[fact]] != (kept == NONE)
-        condition = "past facts are the same after renaming the processes"
-        yield from failures(condition, used | is_asymmetric)
-        if not past.any():
-            return
-        before, after, _ = self._taken.T
-        lost = np.zeros_like(past)
-        np.logical_or.at(lost, before, past[before] & ~past[after])
-        yield from failures("a fact that is past stays past", lost)
-        violated = self._fact_conflicts(self.properties, False, facts, past)
-        yield from failures("no recorded fact violates a property with a past one", violated)
-        violated = self._state_conflicts(self.properties, False, facts, past)
-        yield from failures("no state violates a property with a past fact", violated)
-        for witness in (prop for prop in self.properties if isinstance(prop, Witness)):
-            needed = self._fact_conflicts([witness], True, facts, past)
-            needed |= self._state_conflicts([witness], True, facts, past)
-            for failure in failures(f"the witness {witness.name} needs no past fact", needed):
-                self.hidden[witness.name] = failure
-
-    def _past(self, facts: list[int], column: dict[int, int]) -> tuple[Words, Words]:
-        """Return a table of whether the model lets each state forget each history record (fact).
-
-        The model is called for only one renaming of each state. A second table marks the answers
-        that differ under a renaming that fixes the state.
-        """
-        transitions = self.transitions
-        images, names = transitions.state_orbits.images(), transitions.token_orbits.images()
-        columns = np.array([[column[fact] for fact in some] for some in names[facts].T.tolist()])
-        past = np.zeros((len(images), len(facts)), bool)
-        is_asymmetric = np.zeros_like(past)
-        for state in np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist():
-            self._poll()
-            if transitions.state(state) is STOPPED:
-                continue
-            answers = np.array([transitions.is_past(state, fact) for fact in facts])
-            past[images[state, :, None], columns] = answers
-            is_asymmetric[state] = (answers[columns[images[state] == state]] != answers).any(axis=0)
-        return past, is_asymmetric
-
-    def _fact_conflicts(
-        self, properties: list[Property], wanted: bool, facts: list[int], past: Words
-    ) -> Words:
-        """Return [state, past fact] -> whether it has the verdict with a fact of the next step."""
-        conflicts, found = self._conflicts(properties, wanted, facts), np.zeros_like(past)
-        before, _, recorded = self._taken.T
-        column = {fact: j for j, fact in enumerate(facts)}
-        for fact_set in unique(recorded).tolist() if conflicts.any() else ():
-            states = before[recorded == fact_set]
-            for fact in self._sets.all[fact_set]:
-                found[states] |= past[states] & conflicts[:, column[fact]]
-        return found
-
-    def _conflicts(self, properties: list[Property], wanted: bool, facts: list[int]) -> Words:
-        """Return [fact, other fact] -> whether the pair has the verdict, in either order."""
-        violations, values = (
-            np.zeros((len(facts), len(facts)), bool),
-            self.transitions.values_of(facts),
-        )
-        for prop in properties:
-            match prop.over:
-                case AnyFact() as first, AnyFact() as second:
-                    for (i, f), (j, g) in permutations(enumerate(values), 2):
-                        self._poll()
-                        if first.takes(f) and second.takes(g):
-                            self.pairs += 1
-                            violations[i, j] |= prop.verdict(f, g) is wanted
-        return violations | violations.T
-
-    def _state_conflicts(
-        self, properties: list[Property], wanted: bool, facts: list[int], past: Words
-    ) -> Words:
-        """Return [state, past fact] -> whether the two may have the verdict together."""
-        violated, values = np.zeros_like(past), self.transitions.values_of(facts)
-        for prop in properties:
-            kinds = tuple(q.kind for q in prop.over if isinstance(q, AnyFact))
-            about = past & [isinstance(value, kinds) for value in values]
-            match prop.over:
-                case [AnyFact()] | [AnyFact(), AnyFact()]:
-                    pass
-                case AnyFact(), AnyState():
-                    for state, j in np.argwhere(about).tolist():
-                        self.pairs += 1
-                        verdict = prop.verdict(values[j], self.transitions.state(state))
-                        violated[state, j] |= verdict is wanted
-                case _:
-                    violated |= about
-        return violated
 
 
 def _are_same_sets(some: list[object], others: list[object]) -> bool:

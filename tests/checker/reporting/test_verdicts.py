@@ -44,7 +44,7 @@ class UnreducedStairs(Stairs):
 @pytest.mark.parametrize(
     ("model", "where"),
     [
-        (Stairs(), "soundness.side_conditions.RelevanceCheck"),
+        (Stairs(), "soundness.side_conditions.MessageCheck"),
         (Stairs(), "attempts.reduced.GoalChecker.check"),
         (UnreducedStairs(), "unreduced.search.deadlock_in"),
     ],

@@ -14,7 +14,8 @@ import pytest
 from model_check import AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcome, Property, check
 from model_check.core.transitions import Transitions
 from model_check.model import AllStates, AllWhere
-from model_check.soundness.obsolete_messages import RelevanceCheck
+from model_check.soundness.obsolete_messages import MessageCheck
+from model_check.soundness.past_facts import FactCheck
 
 
 def never(shape, predicate):
@@ -459,7 +460,7 @@ def test_a_false_hint_is_refuted_and_the_hidden_violation_is_found(name, monkeyp
 
 def ignore_failures_of(prop, monkeypatch):
     """Make the checker ignore failures of this side condition."""
-    failures, init = RelevanceCheck.failures, Transitions.__init__
+    init = Transitions.__init__
 
     class Filtered(list):
         def append(self, failure):
@@ -473,9 +474,12 @@ def ignore_failures_of(prop, monkeypatch):
     monkeypatch.setattr(Transitions, "__init__", filtered_init)
     if prop == GOAL:
         monkeypatch.setattr("model_check.liveness.goals.asymmetric_state", lambda *_: None)
-    monkeypatch.setattr(
-        RelevanceCheck, "failures", lambda self: (f for f in failures(self) if f.claim != prop)
-    )
+    for kind in MessageCheck, FactCheck:
+
+        def others(self, failures=kind.failures):
+            return (failure for failure in failures(self) if failure.claim != prop)
+
+        monkeypatch.setattr(kind, "failures", others)
 
 
 @pytest.mark.parametrize("by_message", [False, True])
