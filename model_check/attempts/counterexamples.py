@@ -22,11 +22,15 @@ class Counterexamples:
         self.best: Result | None = None
         """The result with the best counterexample that is a run of the model without shortcuts."""
         self._unconfirmed: Trace | None = None
+        self._suspected: dict[str, None] = {}
         self.add(first)
 
     def add(self, result: Result) -> None:
         """Keep the counterexample of an attempt, unless an earlier one is better."""
         self._unconfirmed = result.unconfirmed or self._unconfirmed
+        failed = [tally.property.name for tally in result.properties if not tally.holds]
+        failed += [one.failure.suspect for one in result.refuted if one.failure.suspect]
+        self._suspected |= dict.fromkeys(failed)
         if result.trace and (full := result.model.without_shortcuts()):
             self._unconfirmed = result.trace
             trace = confirmed_in(full, result.trace)
@@ -46,7 +50,8 @@ class Counterexamples:
                 else replace(self.best, result=last.result, reason=last.reason)
             )
         if last.result in ("stopped", "interrupted"):
-            return replace(last, trace=None, dead_end=None, unconfirmed=self._unconfirmed)
+            last = replace(last, trace=None, dead_end=None)
+            return replace(last, unconfirmed=self._unconfirmed, suspected=(*self._suspected,))
         return last
 
 

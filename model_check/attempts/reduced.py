@@ -99,11 +99,9 @@ class Attempt:
         result = verdict.as_result(
             self._model, self._transitions.reductions, self.search.statistics(), self._monitor
         )
-        sampled = *conditions.sampled(self.search), *result.sampled_side_conditions
         return replace(
             result,
             side_conditions=conditions.counts(),
-            sampled_side_conditions=sampled,
             equivariance_evaluations=conditions.symmetry.evaluations,
             sharing=self._monitor.progress.sharing,
             economy=self._monitor.progress.economy,
@@ -188,8 +186,6 @@ class Attempt:
             return Verdict(result="stopped", reason=str(problem), trace=trace)
         if trace:
             return Verdict(result="violated", trace=trace)
-        if prop.reads_parts():
-            raise prop.wrong_part()
         raise CheckerFault(f"the violation of {prop.name} does not replay")
 
     def _refutation(self) -> Verdict:

@@ -67,7 +67,6 @@ class Request:
             more.append(Omission("bound", hidden))
         if result.result not in ("exhausted", "inconclusive", "dead end"):
             more.append(Omission("behaviour", "the remaining states", ENDED_EARLY))
-        more += [Omission("sample", condition) for condition in result.sampled_side_conditions]
         full = model.without_shortcuts() if result.is_exhausted else None
         return Scope.of(
             [*properties_to_check(model), *model.goals(), *(full or model).witnesses()],

@@ -98,7 +98,7 @@ def _next_plan(
     full = plan.model.without_shortcuts()
     if full and (result.trace or result.refuted or misses_witness):
         why = "without the model's shortcuts, which may have caused what was found"
-        return replace(plan, model=full, by_rank=not result.trace, why=why)
+        return replace(plan, model=full, by_rank=not best, why=why)
 
     if result.refuted:
         name = result.refuted[0].failure.reduction

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from model_check.core.quantifiers import PART_STRIDE
 from model_check.core.reductions import Reductions
 from model_check.core.search_loop import Statistics
 from model_check.liveness.goal_progress import nearest
@@ -57,11 +56,6 @@ class Verdict:
         """Combine the verdict with the counts of its search."""
         if self.trace:
             statistics = statistics._replace(depth=self.trace.length)
-        sampled_parts = tuple(
-            f"the part of a state that {tally.property.name} reads, 1 in {PART_STRIDE}"
-            for tally in statistics.tallies
-            if tally.samples_parts()
-        )
         return Result(
             model=model,
             reductions=reductions,
@@ -74,7 +68,6 @@ class Verdict:
             refuted=self.refuted,
             last=self.last,
             under_way=self.under_way,
-            sampled_side_conditions=sampled_parts,
             seconds=monitor.elapsed(),
             peak_memory_bytes=peak_memory_bytes(),
             spent=dict(monitor.spent),

@@ -123,10 +123,7 @@ class Model(CoreModel[State, Message, Action, Fact]):
         return [Omission("behaviour", "the runs that the model's shortcuts skip")]
 
     def sampled_under_symmetry(self) -> Collection[str]:
-        """Name the action properties whose symmetry may be verified on a sample, to save time.
-
-        The result then reports the sample. All other properties are verified for every renaming.
-        """
+        """Return anything: earlier releases called this, but nothing is sampled any more."""
         return ()
 
     # Names and texts for reports.

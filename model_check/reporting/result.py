@@ -127,7 +127,7 @@ class Result:
     coverage: tuple[Coverage, ...]
     side_conditions: dict[str, int] = field(default_factory=dict)
     sampled_side_conditions: tuple[str, ...] = ()
-    """The side conditions that were verified only for a sample, because the search was large."""
+    """Always empty: every side condition is verified in full."""
     spent: dict[str, float] = field(default_factory=dict)
     """Most of the elapsed seconds, by activity."""
     sharing: Sharing | None = None
@@ -141,6 +141,8 @@ class Result:
     """The run that leads to the violation or the dead end."""
     unconfirmed: Trace | None = None
     """A counterexample that may be due to a shortcut or a hint: the search ended before it knew."""
+    suspected: tuple[str, ...] = ()
+    """The properties that a stopped search has seen fail, in a step that it has found no run to."""
     last: tuple[object, ...] = ()
     """If the run was stopped, the process states found last: they show what grows without bound."""
     under_way: int = 0
@@ -157,6 +159,8 @@ class Result:
         incomplete = "the search is incomplete"
         if self.unconfirmed:
             incomplete += ", and has found a counterexample that it could not confirm"
+        elif self.suspected:
+            incomplete += f", and has seen a step that may violate {', '.join(self.suspected)}"
         incomplete += self.scope.unchecked
         match self.result:
             case "exhausted":

@@ -22,7 +22,6 @@ MOST_NAMES = 3
 ENDED_EARLY = "the search ended early"
 """The cause of what a violation or a limit has left out."""
 NEEDS_A_SEARCH = "goals need a search"
-SAMPLED = "cases that the search skips as equivalent were spot-checked"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,8 +89,7 @@ class Scope:
     def remarks(self) -> str:
         """The end of a verdict: what was left out, except by bounds. Each part begins with ";"."""
         uncovered = [_because(one.subject, one.cause) for one in self.of_kind("behaviour")]
-        sampled = f"; {SAMPLED}" if self.of_kind("sample") else ""
-        return self.unchecked + _remark("not covered", uncovered) + sampled
+        return self.unchecked + _remark("not covered", uncovered)
 
 
 def kind_of(one: Property | Goal) -> Kind:

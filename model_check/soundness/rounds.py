@@ -6,7 +6,7 @@ one of a higher round, so any run can be sorted; docs/internals/reductions.md ha
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 
 import numpy as np
@@ -64,10 +64,12 @@ class RoundCheck:
         for i in np.flatnonzero(differs).tolist():
             yield SideConditionFailure("rounds", MERGED, int(states[i]), int(tokens[i]))
 
-    def expiry_failures(self, kept: Words) -> Iterator[SideConditionFailure]:
+    def expiry_failures(
+        self, kept: Callable[[Words, int], Words]
+    ) -> Iterator[SideConditionFailure]:
         """Compare each message that has expired with its expired form, in all later rounds.
 
-        ``kept`` is the table [state, message] -> its representative. It marks ``NONE`` as obsolete.
+        ``kept`` returns the representative of a message in some states; ``NONE`` is obsolete.
         """
         transitions = self._transitions
         of_state, of_token = self._rounds()
@@ -76,7 +78,7 @@ class RoundCheck:
         for _, token, expired in questions[questions[:, 0] == LATER].tolist():
             states = np.flatnonzero(owner == transitions.tokens[token][1])
             is_later = of_state[states] > of_token[token]
-            differs = is_later & (kept[states, token] != kept[states, expired])
+            differs = is_later & (kept(states, token) != kept(states, expired))
             # An expired form of a higher round would be delivered to a process that is behind.
             for state in states[differs | (of_token[expired] > of_token[token])][:1].tolist():
                 yield SideConditionFailure("rounds", EXPIRES, state, token)

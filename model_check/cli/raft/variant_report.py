@@ -25,11 +25,6 @@ UNBOUNDED = (
     "These rules raise a term or lengthen a log in a step that the model does not bound, so a "
     "search need not end. Bound that step in model_check/raft/model/servers.py, and run this again."
 )
-WITHOUT_REDUCTION = {
-    "symmetry": "These rules tell servers apart, so the searches are larger than for Raft.",
-    "obsolete": "A hint in spec/properties/reduction_hints.py is false for these rules, so the "
-    "searches are larger than for Raft. A check without --variant shows the hint.",
-}
 
 
 def header(change: str) -> str:
@@ -69,6 +64,10 @@ def findings(answer: Answer, subject: Sequence[str]) -> list[str]:
     if worst := answer.worst:
         caption = f"counterexample, with {worst.rung.flags}:"
         lines += counterexample(worst.trace, caption, legend_of)
+    elif doubtful := next((one for one in answer.doubtful if one.unconfirmed), None):
+        assert doubtful.unconfirmed
+        caption = f"unconfirmed counterexample, with {doubtful.rung.flags}:"
+        lines += counterexample(doubtful.unconfirmed, caption, legend_of)
     if answer.result in ("unsafe", "interrupted"):
         return lines
     if answer.disjoint_quorums:
@@ -79,7 +78,7 @@ def findings(answer: Answer, subject: Sequence[str]) -> list[str]:
         lines += _after_supporting(worst, subject)
     elif stopped := [one for one in answer.searches if one.gap and one.states]:
         for name in dict.fromkeys(name for one in answer.searches for name in one.refuted):
-            lines.append(fill(WITHOUT_REDUCTION[name], WIDTH))
+            lines.append(f"These rules do not allow the reduction {name}, so searches are larger.")
         next_power = 10 ** len(str(max(one.states for one in stopped)))
         more = command("--variant", *subject, "--max-states", str(next_power))
         lines += ["To take the incomplete searches further:", more, ""]
@@ -145,6 +144,7 @@ def verdict(answer: Answer) -> str:
     doubts += [
         f"{one.failed.full_name} can become unreachable" for one in answer.of_kind(Kind.DEAD_END)
     ]
+    doubts += [f"{_brief(one.rung)} has an unconfirmed {_finding(one)}" for one in answer.doubtful]
     if answer.unfinished:
         doubts.append("the searches are incomplete")
     covered = f"up to {_covered(answer)} (servers/terms/log length)"
@@ -154,6 +154,10 @@ def verdict(answer: Answer) -> str:
         return f"dead end: {', and '.join(doubts)}; safe {covered}{remarks}"
     but = f", but {', and '.join(doubts)}" if doubts else ""
     return f"{answer.result}: no guarantee has failed{but}{remarks}"
+
+
+def _finding(searched: Searched) -> str:
+    return f"violation of {', '.join(searched.suspected)}" if searched.suspected else "dead end"
 
 
 def _covered(answer: Answer) -> str:
@@ -194,7 +198,6 @@ def scope_of(answer: Answer) -> Scope:
     omissions.append(Omission("behaviour", ", ".join(unused), "see --with"))
     for one in searches:
         omissions += _left_out_by_model(one.rung)
-        omissions += [Omission("sample", condition) for condition in one.sampled]
     checked = [name for one in searches for name in one.checked]
     checked += [one.failed.name for one in answer.failures]
     return Scope(checked=tuple(dict.fromkeys(checked)), omissions=tuple(dict.fromkeys(omissions)))
@@ -234,6 +237,7 @@ def to_json(answer: Answer) -> dict[str, object]:
                 "states": one.states,
                 "seconds": round(one.seconds, 3),
                 "refuted_reductions": one.refuted,
+                "unconfirmed": _finding(one) if one in answer.doubtful else None,
             }
             for one in answer.searches
         ],

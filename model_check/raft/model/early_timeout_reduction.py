@@ -15,10 +15,12 @@ without this reduction.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Sequence
-from itertools import pairwise
-from typing import Any
+from collections.abc import Sequence
+from functools import lru_cache
+from itertools import accumulate, chain, pairwise
+from typing import Any, cast
 
+from model_check.core.model import AnyOutcome
 from model_check.model import AnyStep, Property
 from model_check.raft.model.servers import Servers
 from spec._util.fast_replace import replace
@@ -29,70 +31,66 @@ from spec.properties.reduction_hints import after_timeout, is_hindered, possible
 from spec.state import Leader, Server
 
 ServerStep = tuple[Server, Event, Server, Effects]
-CACHE_SIZE = 1 << 11
-"""The cache size in steps; at least the size of a batch of steps that is checked together."""
+_before_timeout = lru_cache(1 << 14)(possible_before_timeout)
 
 
 class PreTimeoutSteps:
     """Recovers the steps that the search skips by letting election timers expire at once.
 
     A step's *variants* are the same event in each state that the server may have had before its
-    timeout.
+    timeout. They are the last item of ``Outcome.step``.
     """
 
     def __init__(self, servers: Servers) -> None:
         """Use the rules of ``servers`` to repeat steps in the states before an election timeout."""
         self._servers = servers
-        self._found: dict[tuple[int, ...], tuple[tuple[Any, ...], list[ServerStep]]] = {}
+        self._derived: dict[int, tuple[object, Sequence[Server]]] = {}
+        """The states of ``remember``, by identity, each with those before its timeout."""
         self._batch: tuple[Sequence[Any], list[Any], list[tuple[int, int]]] = ((), [], [])
 
-    def of(self, step: tuple[Any, ...]) -> list[ServerStep]:
-        """Return the same event's steps from each state before the election timeout, cached."""
-        identity = tuple(map(id, step))
-        if identity not in self._found:
-            if len(self._found) >= CACHE_SIZE:
-                self._found.clear()
-            self._found[identity] = step, self._find(step)  # holding ``step`` keeps its IDs valid
-        return self._found[identity][1]
+    def with_variants(self, outcome: AnyOutcome) -> AnyOutcome:
+        """Add the variants to the step of an outcome. That of a client has none."""
+        if not outcome.step:
+            return outcome
+        before, event, *_ = step = cast(tuple[Any, ...], outcome.step)
+        earlier: Sequence[Server] = ()
+        if isinstance(before, Server):
+            known = self._derived.get(id(before))
+            earlier = known[1] if known else _before_timeout(before)
+        variants = (*[(one, event, *self._servers.run(one, event)) for one in earlier],)
+        return replace(outcome, step=(*step, variants))
 
-    def of_all(self, steps: Sequence[Any]) -> tuple[list[Any], list[tuple[int, int]]]:
-        """Return each step followed by its variants before a timeout, and each step's slice.
+    def remember(self, states: Sequence[Any]) -> list[Sequence[Server]]:
+        """Implement ``derived_states``: to derive them in each step would read every field."""
+        found = [possible_before_timeout(s) if isinstance(s, Server) else () for s in states]
+        self._derived = {id(pair[0]): pair for pair in zip(states, found, strict=True)}
+        return [*found]
+
+    def extend(self, prop: Property) -> Property:
+        """Return a property that is checked on the variants of each step, too."""
+
+        def apply(*step: Any) -> bool | None:
+            return _combine([prop.predicate(*taken) for taken in (step[:-1], *step[-1])])
+
+        def at_once(steps: Sequence[Any]) -> list[bool | None]:
+            every, spans = self._flattened(steps)
+            found = prop.verdicts(every)
+            if found.count(found[0]) == len(found):
+                return found[: len(steps)]
+            return [_combine(found[a:b]) for a, b in spans]
+
+        vars(apply)["at_once"] = at_once
+        return dataclasses.replace(prop, predicate=apply) if prop.speaks_of(AnyStep) else prop
+
+    def _flattened(self, steps: Sequence[Any]) -> tuple[list[Any], list[tuple[int, int]]]:
+        """Return each step followed by its variants, and each step's slice.
 
         The result is cached, since all properties are checked on the same list of steps.
         """
         if self._batch[0] is not steps:
-            all_steps, ends = list[Any](), [0]
-            for step in steps:
-                all_steps += step, *self.of(step)
-                ends.append(len(all_steps))
-            self._batch = steps, all_steps, [*pairwise(ends)]
+            groups = [(step[:-1], *step[-1]) for step in steps]
+            self._batch = steps, [*chain(*groups)], [*pairwise([0, *accumulate(map(len, groups))])]
         return self._batch[1:]
-
-    def _find(self, step: tuple[Any, ...]) -> list[ServerStep]:
-        match step:
-            case (Server() as before, event, Server(), _):
-                earlier = possible_before_timeout(before)
-                return [(one, event, *self._servers.run(one, event)) for one in earlier]
-            case _:
-                return []
-
-
-def with_pre_timeout_checks(servers: Servers, properties: list[Property]) -> list[Property]:
-    """Also check action properties in the skipped states, those before an election timeout.
-
-    Add ``hearing_only_hinders``, the assumption under which the search may skip them.
-    """
-    variants = PreTimeoutSteps(servers)
-    hinders = Property(
-        name="hearing_only_hinders",
-        over=(AnyStep(),),
-        predicate=_hearing_only_hinders(variants),
-        title="Hearing from a leader only disables steps",
-        sentence="A server that has heard from a leader ignores RequestVote, and neither grants "
-        "nor counts pre-votes. A leader that has had responses does not step down. Nothing else "
-        "changes.",
-    )
-    return [*(_extend_to_variants(variants, prop) for prop in properties), hinders]
 
 
 def _combine(verdicts: list[bool | None]) -> bool | None:
@@ -100,36 +98,28 @@ def _combine(verdicts: list[bool | None]) -> bool | None:
     return False if False in verdicts else True if True in verdicts else None
 
 
-def _extend_to_variants(variants: PreTimeoutSteps, prop: Property) -> Property:
-    if not isinstance(prop.over[0], AnyStep):
-        return prop
-
-    def apply(*step: Any) -> bool | None:
-        return _combine([prop.predicate(*taken) for taken in (step, *variants.of(step))])
-
-    def at_once(steps: Sequence[Any]) -> list[bool | None]:
-        every, spans = variants.of_all(steps)
-        found = prop.verdicts(every)
-        return [found[a] if b - a == 1 else _combine(found[a:b]) for a, b in spans]
-
-    vars(apply)["at_once"] = at_once
-    return dataclasses.replace(prop, predicate=apply)
+def _hearing_only_hinders(*step: Any) -> bool | None:
+    return all(_only_hinders(step[:-1], other) for other in step[-1]) if step[-1] else None
 
 
-def _hearing_only_hinders(variants: PreTimeoutSteps) -> Callable[..., bool | None]:
-    def apply(*step: Any) -> bool | None:
-        verdicts = [_only_hinders(step, other) for other in variants.of(step)]
-        return all(verdicts) if verdicts else None
-
-    return apply
+HEARING_ONLY_HINDERS = Property(
+    name="hearing_only_hinders",
+    over=(AnyStep(),),
+    predicate=_hearing_only_hinders,
+    title="Hearing from a leader only disables steps",
+    sentence="A server that has heard from a leader ignores RequestVote, and neither grants nor "
+    "counts pre-votes. A leader that has had responses does not step down. Nothing else changes.",
+)
+"""The assumption under which the search may skip the variants."""
 
 
 def _only_hinders(step: ServerStep, other: ServerStep) -> bool:
     """Return whether having heard from a leader leaves a step the same, or only suppresses it."""
     before, event, after, effects = step
     other_before, _, other_after, other_effects = other
+    stays = after is before and other_after is other_before
     same = (
-        _without_responses(after_timeout(other_after)) == _without_responses(after_timeout(after))
+        (stays or other_after == after or _forgetting(other_after) == _forgetting(after))
         and _relevant_sends(other_effects) == _relevant_sends(effects)
         and facts(other_before, other_after, other_effects) == facts(before, after, effects)
     )
@@ -140,8 +130,9 @@ def _only_hinders(step: ServerStep, other: ServerStep) -> bool:
     )
 
 
-def _without_responses(server: Server) -> Server:
-    """Clear a leader's record of who has responded, since responses may arrive again."""
+def _forgetting(server: Server) -> Server:
+    """Return the server after its timeout, and without responses, since they may arrive again."""
+    server = after_timeout(server)
     match server.role:
         case Leader() as leader:
             return replace(server, role=replace(leader, answered=None))

@@ -14,6 +14,7 @@ from functools import cache, partial, wraps
 from inspect import signature
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
+from model_check.core.properties import on_views
 from model_check.model import (
     AllWhere,
     AnyFact,
@@ -146,7 +147,7 @@ def quantifiers(prop: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, 
     found: list[Quantifier] = []
     for kind in kinds:
         if kind in VIEWS:
-            found.append(AnyState(part=log_in if kind is Log else None))
+            found.append(AnyState())
         elif kind in FACTS:
             found.append(AnyFact(kind))
         elif get_origin(kind) is Annotated:
@@ -165,7 +166,7 @@ def predicate_of(prop: SpecProperty, *, plain: bool) -> Predicate:
         return of_steps(prop.predicate, _kinds(prop)[0])
     if plain and Log not in _kinds(prop):
         return prop.predicate
-    return _with_views(prop.predicate, [VIEWS.get(kind) for kind in _kinds(prop)])
+    return on_views(prop.predicate, *map(VIEWS.get, _kinds(prop)))
 
 
 make_step = maker(Step)
@@ -199,27 +200,13 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
 def _server_step(step: Sequence[Any]) -> Any:
     """Return a server's ``Step``, else ``None``. A crash step starts from the recovered state."""
     if isinstance(step[0], Server):
-        return make_step(*step)
+        return make_step(*step[:4])  # early timeouts add a fifth item
     if not isinstance(step[0], ServerOnDisk):
         return None
     before, event, after, effects = step[0].server, *step[1:]
     if isinstance(event, Restart):
         before = recovered(before, after.disk.image)
     return make_step(before, event, after.server, effects)
-
-
-def _with_views(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:
-    """Wrap a predicate so that each process state is first projected, for example to its log.
-
-    Facts and sets pass unchanged.
-    """
-
-    @wraps(predicate)  # a trace labels the values with the parameter names
-    def apply(*values: object) -> bool | None:
-        seen = [v if view is None else view(v) for v, view in zip(values, views, strict=True)]
-        return None if None in seen else predicate(*seen)
-
-    return apply
 
 
 def _lift_relation(

@@ -68,10 +68,11 @@ class Searched:
     states: int = 0
     seconds: float = 0.0
     checked: tuple[str, ...] = ()
-    sampled: tuple[str, ...] = ()
-    """The side conditions that were verified only for a sample."""
     refuted: tuple[str, ...] = ()
     """The reductions that the variant does not allow."""
+    unconfirmed: Trace | None = None
+    suspected: tuple[str, ...] = ()
+    """What it has found but not confirmed before it was stopped, as in ``Result``."""
 
 
 @dataclass(slots=True)
@@ -104,13 +105,19 @@ class Answer:
         return [one for one in self.searches if one.gap and one.rung.need is not Need.OPTIONAL]
 
     @property
+    def doubtful(self) -> list[Searched]:
+        """The searches that have found something, but were stopped before they had confirmed it."""
+        return [one for one in self.searches if one.unconfirmed or one.suspected]
+
+    @property
     def result(self) -> str:
         """The conclusion: a key of ``EXIT_CODES``."""
         if self.of_kind(Kind.GUARANTEE):
             return "unsafe"
         if self.is_interrupted:
             return "interrupted"
-        if self.of_kind(Kind.SUPPORTING) or self.disjoint_quorums or self.unfinished:
+        is_open = self.unfinished or self.doubtful
+        if self.of_kind(Kind.SUPPORTING) or self.disjoint_quorums or is_open:
             return "inconclusive"
         return "dead end" if self.of_kind(Kind.DEAD_END) else "safe"
 

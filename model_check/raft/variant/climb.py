@@ -74,22 +74,28 @@ class Climb:
     _has_overrun: bool = field(default=False, init=False)
 
     def run(self, rungs: Sequence[Rung]) -> Answer:
-        """Search the rungs in order, and shorten the counterexample that decides the answer."""
-        answer = self._answer
+        """Search the rungs in order, and shorten the counterexample that decides the answer.
+
+        If anything fails with an extension, the other required rungs with that extension are next.
+        """
+        answer, pending = self._answer, [*rungs]
         answer.disjoint_quorums = disjoint_quorums()
         try:
-            for rung in rungs:
+            while pending:
                 is_endless = answer.leaves_bounds and answer.unfinished
                 if answer.of_kind(Kind.GUARANTEE) or is_endless or self._seconds_left() == 0:
                     break
                 known, began = len(answer.failures), time.monotonic()
-                searched = replace(self._search(rung), seconds=time.monotonic() - began)
+                searched = replace(self._search(pending[0]), seconds=time.monotonic() - began)
                 answer.searches.append(searched)
                 self.on_rung(searched, answer.failures[known:])
+                rung, *pending = pending
+                if answer.failures[known:]:
+                    pending.sort(key=rung.is_continued_by, reverse=True)
             self._shorten()
         except KeyboardInterrupt:
             answer.is_interrupted = True
-        answer.searches += [Searched(rung, ENDED_EARLY) for rung in rungs[len(answer.searches) :]]
+        answer.searches += [Searched(rung, ENDED_EARLY) for rung in pending]
         return answer
 
     def _search(self, rung: Rung) -> Searched:
@@ -127,8 +133,9 @@ class Climb:
             gap,
             states=result.states,
             checked=result.scope.checked,
-            sampled=result.sampled_side_conditions,
             refuted=tuple(one.failure.reduction for one in result.refuted),
+            unconfirmed=result.unconfirmed,
+            suspected=result.suspected,
         )
 
     def _budget(self, rung: Rung) -> int | None:

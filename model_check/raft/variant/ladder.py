@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
+from itertools import chain, zip_longest
 
 from model_check.raft.bounds.flags import parse, parse_setup
 from model_check.raft.bounds.setup import Setup
@@ -42,6 +43,11 @@ class Rung:
     def setup(self) -> Setup:
         return parse_setup(self.flags)
 
+    def is_continued_by(self, other: Rung) -> bool:
+        """Return whether the answer needs another rung, and that has an extension of this one."""
+        shared = parse(self.flags).features & parse(other.flags).features
+        return bool(shared) and other.need is not Need.OPTIONAL
+
 
 def bounds(servers: int, terms: int, log_length: int, more: str = "") -> str:
     """Format bounds as flags."""
@@ -70,16 +76,17 @@ BASIC = (
 """The quick rungs for the rules of Figure 2."""
 
 EXTENSIONS = (
-    Rung("interleaved retries", bounds(1, 2, 3, "--with sessions --clients 2")),
-    Rung("retried commands", bounds(2, 2, 2, "--with sessions --commands 3")),
-    Rung("competing changes", bounds(4, 3, 1, "--with single-server")),
-    Rung("a write is replaced", bounds(3, 2, 1, ALL_WRITES), Need.OPTIONAL, REPLACED_WRITE),
-    Rung("leadership transfer", bounds(3, 2, 1, "--with transfer")),
-    Rung("two clients", bounds(3, 2, 1, "--with sessions --clients 2 --commands 1")),
     Rung("entries after a change", bounds(2, 2, 4, "--with membership")),
+    Rung("interleaved retries", bounds(1, 2, 3, "--with sessions --clients 2")),
+    Rung("a snapshot", bounds(2, 2, 2, "--with snapshot")),
+    Rung("leadership transfer", bounds(3, 2, 1, "--with transfer")),
+    Rung("competing changes", bounds(4, 3, 1, "--with single-server")),
     Rung("reads", bounds(3, 2, 1, "--with reads")),
-    Rung("leases and transfer", bounds(3, 2, 0, "--with leases,transfer")),
     Rung("pre-vote", bounds(3, 2, 1, "--with pre-vote")),
+    Rung("leases and transfer", bounds(3, 2, 0, "--with leases,transfer")),
+    Rung("retried commands", bounds(2, 2, 2, "--with sessions --commands 3")),
+    Rung("a write is replaced", bounds(3, 2, 1, ALL_WRITES), Need.OPTIONAL, REPLACED_WRITE),
+    Rung("two clients", bounds(3, 2, 1, "--with sessions --clients 2 --commands 1")),
     Rung("a single-server change", bounds(3, 2, 2, "--with single-server")),
     Rung("a member is replaced", bounds(3, 2, 3, "--with membership")),
     Rung("learners", bounds(3, 2, 3, "--with learners")),
@@ -87,7 +94,7 @@ EXTENSIONS = (
     Rung("snapshots", bounds(3, 2, 2, "--with snapshot --snapshots 2")),
     Rung("a cluster shrinks", bounds(4, 2, 3, "--with membership --targets 1")),
 )
-"""The rungs that each extension needs, the quickest first.
+"""The rungs that each extension needs: first a quick one for each, and then the others.
 
 Only "competing changes" exposes the bug of single-server changes of 2015. Only in "a cluster
 shrinks" can a majority of C_old avoid a majority of C_new, which joint consensus is there for.
@@ -115,7 +122,7 @@ Most bugs that do harm here violate a supporting invariant on an earlier rung.
 
 def ladder(features: Collection[str] = (), profile: str | None = None) -> list[Rung]:
     """Return the rungs of every check, then those that ``--with`` and ``--profile`` add."""
-    rungs = [*BASIC, *EXTENSIONS, *LARGE]
+    rungs = [*filter(None, chain(*zip_longest(BASIC, EXTENSIONS))), *LARGE]  # in turns
     if len(features) > 1 and not {"leases", "parallel-write"} <= {*features}:  # no model has both
         together = f"--terms 2 --with {','.join(sorted(features))}"
         rungs.append(Rung("the extensions together", together, Need.OPTIONAL))

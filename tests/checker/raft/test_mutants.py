@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -44,6 +45,29 @@ LONG = {"B30", "B42", "B44", "B51", "L20", "X36", "X48", "X68", "X89", "X96"}
 def test_every_mutant_has_its_expected_result(mutant: Mutant) -> None:
     row = run(mutant, workers=2)
     assert row.as_expected, str(row)
+
+
+MAIN_JOB = parse_setup("--servers 3 --terms 3")
+OF_FIGURE_2 = [
+    name
+    for name, mutant in KILLED.items()
+    if not mutant.schedule
+    and mutant.setup.terms <= 3
+    and mutant.setup.log_length <= 2
+    and mutant.setup.servers in (2, 3)
+    and replace(mutant.setup, servers=3, terms=3, log_length=2) == MAIN_JOB
+]
+"""The mutants that need no extension, and no larger bounds than the main job has."""
+IN_CI = OF_FIGURE_2[::16]
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(n, marks=() if n in IN_CI else pytest.mark.long) for n in OF_FIGURE_2]
+)
+def test_the_main_job_kills_a_mutant_of_figure_2(name: str) -> None:
+    """Its own bounds are so small that a fault of large searches would not show there."""
+    result = check(RaftModel(MAIN_JOB, load(find(name))), workers=2, shortest=False)
+    assert result.exit_code in (12, 13, 14), str(result)
 
 
 KILLED_ALONE = {

@@ -13,24 +13,30 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from dataclasses import replace
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
 
-from model_check import rerun
+from model_check import Reductions, rerun
 from model_check.checker import check
 from model_check.cli.command_line import main
+from model_check.cli.raft import variant_report
 from model_check.explorer.scenarios import parse, play
 from model_check.raft.bounds.flags import as_text
 from model_check.raft.bounds.flags import parse as parse_flags
 from model_check.raft.bounds.setup import FEATURES
 from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.model.raft_model import RaftModel
-from model_check.raft.model.servers import RULES
+from model_check.raft.model.servers import RULES, Rules
 from model_check.raft.mutants import every, find, load
+from model_check.raft.variant.answer import Answer, Searched
 from model_check.raft.variant.climb import Climb
 from model_check.raft.variant.ladder import BASIC, Need, Rung, bounds, ladder
 from model_check.runs.stepper import Stepper
+from spec.messages import AppendEntries
+from tests.checker.raft.test_skipped_steps import Edit
 from tests.support.doc_runner import ROOT
 
 VARIANTS = {
@@ -237,6 +243,40 @@ def test_a_search_that_is_cut_off_is_never_called_covered(variant, need, expecte
     assert "3/3/2" not in covered
     assert left_out.startswith("3/3/2 (more than 500 states)")
     assert "3/3/2" in [omission["subject"] for omission in result["scope"]["omissions"]]
+
+
+@pytest.mark.parametrize("finding", ["dead end", "violation of log_matching"])
+def test_a_finding_that_a_search_could_not_confirm_is_shown(variant, monkeypatch, finding):
+    found = check(RaftModel(find("L01").setup, load(find("L01"))))
+    more = (
+        {"unconfirmed": found.trace} if finding == "dead end" else {"suspected": ("log_matching",)}
+    )
+    stopped = replace(found, result="stopped", trace=None, **more)
+    monkeypatch.setattr("model_check.raft.variant.climb.check_after", lambda *_, **__: stopped)
+    code, out, result = variant(rungs=[replace(TINY, need=Need.OPTIONAL)])
+    assert (code, result["searches"][0]["unconfirmed"]) == (3, finding)
+    assert f"2/2/1 has an unconfirmed {finding}" in out.splitlines()[-1]
+    assert (str(found.trace) in out) == (finding == "dead end")
+
+
+@pytest.mark.parametrize("name", Reductions.NAMES)
+def test_any_refuted_reduction_can_be_reported(name):
+    answer = Answer([Searched(TINY, "more than 1 states", states=1, refuted=(name,))])
+    assert f"do not allow the reduction {name}" in "".join(variant_report.findings(answer, []))
+
+
+@pytest.mark.slow
+def test_a_failure_with_an_extension_is_followed_up_before_the_other_rungs():
+    rungs = [Rung(str(i), bounds(2, 2, 1, "--with reads" * (i % 2))) for i in range(1, 5)]
+    edit = Edit("stale", AppendEntries, "resets the timer")
+    answer = Climb(rules=Rules(step=edit.step)).run(rungs)
+    assert [one.rung.purpose for one in answer.searches] == [*"1324"]
+
+
+def test_nearly_every_extension_is_searched_before_the_slow_rungs():
+    early = takewhile(lambda rung: rung.setup.servers < 5, ladder())
+    used = {name for rung in early for name in parse_flags(rung.flags).features}
+    assert {*FEATURES} - used == {"learners"}
 
 
 @pytest.mark.slow

@@ -92,20 +92,22 @@ DECISIONS = {
         --no-facts --no-goals --property --after --scenario --skip --profile --with
         --pending-everywhere --max-states --max-seconds --max-memory
         only with_facts with_goals scenario limits Limits.states Limits.seconds Limits.memory_bytes
-        AnyState.part Model.state_constraint Model.without_shortcuts Model.left_unchecked
-        Model.sampled_under_symmetry Limits.machine_memory --variant --harm
+        Model.state_constraint Model.without_shortcuts Model.left_unchecked
+        Limits.machine_memory --variant --harm
     """,
     # The verdict says "within these bounds", or that random walks are not exhaustive.
     "is a bound": """
         --servers --terms --log-length --config-changes --targets --clients --reads --commands
         --rounds --pending-writes --snapshots --runs --depth --seed runs depth seed
     """,
-    # The search verifies what these assume, and lists what it has only sampled.
+    # The search verifies what these assume.
     "is a reduction": """
         --reduction reductions Reductions.saturation Reductions.obsolete Reductions.symmetry
         Reductions.domination Model.interchangeable Model.rename_state Model.rename_message
         Model.rename_fact Model.is_obsolete Model.representative Model.is_past
         Reductions.rounds Model.round_of_state Model.round_of_message Model.expired_form
+        AnyState.part Model.sampled_under_symmetry Model.derived_states
+        Model.compares_by_content
     """,
     "defines what is checked": """
         --model --set --mutant --all-mutants --refinement --clocks-jump model directories
@@ -290,15 +292,11 @@ def test_a_model_can_declare_what_it_leaves_out():
         Omission("invariant", "fast")
 
 
-def test_a_sampled_part_is_in_the_verdict(monkeypatch):
-    monkeypatch.setattr("model_check.core.invariants.ALL_PARTS", 0)
+def test_naming_properties_as_sampled_has_no_effect():
     model = Counter()
-    model.properties = lambda: [
-        Property(name="any", over=(AnyState(bool),), predicate=lambda _: True)
-    ]
+    model.sampled_under_symmetry = lambda: [prop.name for prop in model.properties()]
     result = check(model)
-    assert str(result).endswith("were spot-checked")
-    assert [one.kind for one in result.scope.omissions] == ["sample"]
+    assert (result.scope, result.sampled_side_conditions) == (check(Counter()).scope, ())
 
 
 # --- The command line -----------------------------------------------------------------------------
@@ -357,12 +355,10 @@ def test_the_summary_marks_each_guarantee_of_raft_that_was_not_checked(run):
     assert "Leader Completeness   NOT CHECKED (--no-facts)" in run(f"{SMALL} --no-facts")[0]
 
 
-def test_a_sampled_side_condition_is_in_the_verdict_and_the_json(run, monkeypatch):
-    monkeypatch.setattr("model_check.soundness.obsolete_messages.MAX_VERDICTS", 1)
-    lines, scope = run(SMALL)
-    assert lines[-1].startswith("holds: every property")
-    assert lines[-1].endswith("were spot-checked")
-    assert scope["omissions"][-1]["kind"] == "sample"
+def test_only_the_details_state_the_assumption_of_purity(run):
+    assert run(SMALL)[0][-1].endswith("within these bounds (exhausted)")
+    assert not any("pure functions" in line for line in run(SMALL)[0])
+    assert any("pure functions" in line for line in run(f"{SMALL} --details")[0])
 
 
 @pytest.mark.slow

@@ -27,6 +27,7 @@ from tests.support.checker.reached_state_summaries import (
     PLAIN,
     Seen,
     explored,
+    kept_for,
     stored_states,
     successors,
 )
@@ -261,7 +262,7 @@ class Walk:
         facts = [self._token(fact, -1) for fact in self.facts]
         needed = {f for f in facts if not all(tables.is_past(state, f) for state in states)}
         for q, p, message in self.sent:
-            needed.add(tables.kept_for(states[p - 1], self._token(message, q - 1, p - 1)))
+            needed.add(kept_for(tables, states[p - 1], self._token(message, q - 1, p - 1)))
         return needed - {-1}
 
     def _follow(self, reduced) -> None:

@@ -416,19 +416,6 @@ MODELS |= {
             ),
         ),
     ),
-    "a message is obsolete to one process alone": (
-        KEPT,
-        Small(
-            ("s2", "x", "x"),
-            {
-                **{f"s{i}": does(f"t{i}", (i, "m")) for i in (1, 2)},
-                **{f"t{i}": does(f"u{i}", (i, "wake")) for i in (1, 2)},
-            },
-            {("x", "wake"): does("awake"), ("awake", "m"): does("bad")},
-            symmetric=(1, 2),
-            obsolete=((2, "x", "m"),),
-        ),
-    ),
     "only one of two interchangeable processes raises": (
         "property no_exception is the same after renaming the processes",
         Small(("send", "x", "x"), TO_ALL, {(2, "x", "m"): ValueError()}, symmetric=(1, 2)),
@@ -476,8 +463,8 @@ def ignore_failures_of(prop, monkeypatch):
         monkeypatch.setattr("model_check.liveness.goals.asymmetric_state", lambda *_: None)
     for kind in MessageCheck, FactCheck:
 
-        def others(self, failures=kind.failures):
-            return (failure for failure in failures(self) if failure.claim != prop)
+        def others(self, *given, failures=kind.failures):
+            return (failure for failure in failures(self, *given) if failure.claim != prop)
 
         monkeypatch.setattr(kind, "failures", others)
 
@@ -501,6 +488,20 @@ def test_a_representative_that_is_not_idempotent_is_refuted():
     model = Small(("send", "x"), BOTH, representatives={("x", "m"): "n", ("x", "n"): "m"})
     (refuted,) = check(model).refuted
     assert refuted.failure.claim == "a representative is its own representative"
+
+
+def test_a_hint_that_distinguishes_interchangeable_processes_is_refuted():
+    """A true hint hides no violation, but the theorem of symmetry would no longer apply."""
+    model = Small(("send", "x", "x"), TO_ALL, symmetric=(1, 2), obsolete=((2, "x", "m"),))
+    assert [one.failure.claim for one in check(model).refuted] == [KEPT]
+
+
+def test_a_hint_that_is_false_for_one_of_two_interchangeable_processes_hides_nothing():
+    acts = {f"s{i}": does(f"t{i}", (i, "m")) for i in (1, 2)}
+    acts |= {f"t{i}": does(f"u{i}", (i, "wake")) for i in (1, 2)}
+    gets = {("x", "wake"): does("awake"), ("awake", "m"): does("bad")}
+    model = Small(("s2", "x", "x"), acts, gets, symmetric=(1, 2), obsolete=((2, "x", "m"),))
+    assert check(model).result == "violated"
 
 
 class Unreduced(Small):

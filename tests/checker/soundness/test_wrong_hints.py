@@ -74,13 +74,10 @@ def test_the_relation_of_all_where_may_read_more_than_the_part(reductions):
 
 
 @EACH_SEARCH
-def test_a_part_that_was_only_sampled_is_in_the_result(reductions):
-    small, large = (
-        check(Fan((PARITY, PARITY), lambda a, b: True, top), reductions=reductions)
-        for top in (10, 100)
-    )
-    assert small.sampled_side_conditions == ()
-    assert large.sampled_side_conditions == ("the part of a state that fine reads, 1 in 61",)
+def test_a_part_is_verified_for_every_combination_of_a_large_search(reductions):
+    model = Fan((PARITY, PARITY), lambda a, b: (a, b) != (199, 200), top=200)
+    with pytest.raises(ModelError, match="fine reads more of a state than the part"):
+        check(model, reductions=reductions)
 
 
 @pytest.mark.parametrize(

@@ -84,6 +84,11 @@ def _batch(space: StateSpace):
     return found
 
 
+def kept_for(tables, state, token):
+    """Return the representative of a message in a state, or ``OBSOLETE``."""
+    return tables.replacement(tables.state(state), token, tables.tokens[token][-1]) or token
+
+
 class Seen:
     """The combinations of states, facts and messages that a search reached, up to symmetry."""
 
@@ -104,7 +109,7 @@ class Seen:
             self.server_tuples.add(self._least(states, ()))
             self.with_fact |= {self._least(states, (f,)) for f in facts}
             self.fact_pairs |= {self._least((), pair) for pair in itertools.combinations(facts, 2)}
-        kept = {(state, self.tables.kept_for(state, token)) for state, token in messages}
+        kept = {(state, kept_for(self.tables, state, token)) for state, token in messages}
         self.deliveries = {self._least((state,), (token,)) for state, token in kept if token >= 0}
         """Each server state with each message that can be delivered to it and still matters."""
 
