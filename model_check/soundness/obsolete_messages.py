@@ -141,10 +141,7 @@ class MessageCheck:
 
     def _verify_steps(self) -> Iterator[SideConditionFailure]:
         """Verify that no step revives an obsolete message, or separates two equivalent ones."""
-        taken = self._transitions.steps.items()
-        pairs = {(state, step.after) for (state, _), some in taken for step in some}
-        images = self._transitions.state_orbits.images()
-        before, after = images[np.array([*pairs], np.int64).reshape(-1, 2).T].reshape(2, -1)
+        before, after = self._transitions.moves()
         for some, new, old in self._pairs_of_rows(after, before):
             self.pairs += old.size
             lost = (old == OBSOLETE) & (new != OBSOLETE)

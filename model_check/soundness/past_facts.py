@@ -14,11 +14,10 @@ from itertools import permutations
 
 import numpy as np
 
-from model_check.core.arrays import Words, unique
+from model_check.core.arrays import Words
 from model_check.core.properties import AnyFact, AnyState, Property, Witness
 from model_check.core.reductions import SideConditionFailure
 from model_check.core.transitions import NONE, STOPPED, Transitions
-from model_check.core.values import Numbering
 
 
 class FactCheck:
@@ -28,30 +27,12 @@ class FactCheck:
         self, transitions: Transitions, properties: Iterable[Property], poll: Callable[[], None]
     ) -> None:
         """``properties`` are those that the search has checked; ``poll`` enforces its limits."""
-        self.transitions, self._poll, self._sets = transitions, poll, Numbering[frozenset[int]]()
-        self._taken = self._all_steps()
+        self.transitions, self._poll = transitions, poll
         self.properties = [prop for prop in properties if prop.speaks_of(AnyFact)]
         self.pairs = 0
         """The number of pairs of a fact and a state or fact that were verified."""
         self.hidden: dict[str, SideConditionFailure] = {}
         """For each witness that is true of a past fact, what fails if the search has missed it."""
-
-    def _all_steps(self) -> Words:
-        """Return each step under each process permutation, as (before, after, recorded facts)."""
-        transitions, facts = self.transitions, {*self.transitions.facts()}
-        steps = {
-            (state, step.after, self._sets.of(frozenset(facts.intersection(step.added))))
-            for (state, _), some in transitions.steps.items()
-            for step in some
-        }
-        before, after, recorded = np.array([*steps], np.int64).reshape(-1, 3).T
-        states, tokens = transitions.state_orbits.images(), transitions.token_orbits.images()
-        sets = [
-            [self._sets.of(frozenset(image)) for image in tokens[[*one]].T.tolist()]
-            for one in [*self._sets.all]
-        ]
-        renamed_sets = np.array(sets, np.int64).reshape(-1, states.shape[1])[recorded]
-        return np.stack([states[before], states[after], renamed_sets], axis=-1).reshape(-1, 3)
 
     def failures(self) -> Iterator[SideConditionFailure]:
         """Verify that no fact that the search has dropped could still violate a property."""
@@ -74,7 +55,7 @@ class FactCheck:
         yield from failures(condition, used | is_asymmetric)
         if not past.any():
             return
-        before, after, _ = self._taken.T
+        before, after = transitions.moves()
         lost = np.zeros_like(past)
         np.logical_or.at(lost, before, past[before] & ~past[after])
         yield from failures("a fact that is past stays past", lost)
@@ -113,12 +94,12 @@ class FactCheck:
     ) -> Words:
         """Return [state, past fact] -> whether it has the verdict with a fact of the next step."""
         conflicts, found = self._conflicts(properties, wanted, facts), np.zeros_like(past)
-        before, _, recorded = self._taken.T
         column = {fact: j for j, fact in enumerate(facts)}
-        for fact_set in unique(recorded).tolist() if conflicts.any() else ():
-            states = before[recorded == fact_set]
-            for fact in self._sets.all[fact_set]:
-                found[states] |= past[states] & conflicts[:, column[fact]]
+        steps = self.transitions.steps.items()
+        recorded = {(s, t) for (s, _), some in steps for step in some for t in step.added}
+        for pair in recorded:
+            for state, fact in self.transitions.images(*pair) if pair[1] in column else ():
+                found[state] |= past[state] & conflicts[:, column[fact]]
         return found
 
     def _conflicts(self, properties: list[Property], wanted: bool, facts: list[int]) -> Words:

@@ -11,7 +11,7 @@ from itertools import islice
 
 import numpy as np
 
-from model_check.core.arrays import Words, view
+from model_check.core.arrays import Words
 from model_check.core.reductions import SideConditionFailure
 from model_check.core.transitions import ACTIONS, LATER, MESSAGE_SIZE, NONE, STOPPED, Transitions
 
@@ -55,7 +55,7 @@ class RoundCheck:
                     yield SideConditionFailure("rounds", ADOPTS, state, message)
 
     def _verify_representatives(self) -> Iterator[SideConditionFailure]:
-        questions = self._all_questions()
+        questions = self._transitions.answers()
         new, self._questions = questions[self._questions :], len(questions)
         states, tokens, kept = new[(new[:, 0] != LATER) & (new[:, 2] != NONE)].T
         of_state, of_token = self._rounds()
@@ -74,7 +74,7 @@ class RoundCheck:
         transitions = self._transitions
         of_state, of_token = self._rounds()
         owner = np.array([-1 if state is STOPPED else p for p, state in transitions.states])
-        questions = self._all_questions()
+        questions = transitions.answers()
         for _, token, expired in questions[questions[:, 0] == LATER].tolist():
             states = np.flatnonzero(owner == transitions.tokens[token][1])
             is_later = of_state[states] > of_token[token]
@@ -82,11 +82,6 @@ class RoundCheck:
             # An expired form of a higher round would be delivered to a process that is behind.
             for state in states[differs | (of_token[expired] > of_token[token])][:1].tolist():
                 yield SideConditionFailure("rounds", EXPIRES, state, token)
-
-    def _all_questions(self) -> Words:
-        """Return what the kernel has asked, as rows: a state, a token, and the token to keep."""
-        questions = view(self._transitions.struct.steps.questions).reshape(-1, 3)
-        return np.column_stack([questions[:, :2], questions[:, 2] // 2])
 
     def _rounds(self) -> tuple[Words, Words]:
         transitions = self._transitions

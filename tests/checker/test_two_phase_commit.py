@@ -33,7 +33,7 @@ from model_check import (
 from model_check.channels.deadlock import NO_DEADLOCK
 from model_check.cli.report import summary
 from model_check.cli.simulate import simulation_summary
-from model_check.core.properties import NO_EXCEPTION
+from model_check.core.properties import NO_EXCEPTION, on_views
 from model_check.reporting.result import EXIT_WITNESS
 from tests.support.checker.imports import simulate
 from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, PLAIN
@@ -349,15 +349,14 @@ def test_a_vacuous_search_is_reported() -> None:
     assert "holds: every property" in str(check(with_properties(ALWAYS, silent)))
 
 
-def test_states_with_the_same_view_are_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """In a search that counts as large, ``part`` saves calls and changes nothing."""
-    monkeypatch.setattr("model_check.core.invariants.ALL_PARTS", 0)
+def test_states_with_the_same_view_are_checked_once() -> None:
+    """A view saves calls and changes nothing. A part is verified, so it only changes nothing."""
 
     def final_state(state: State) -> str:
         return state if state in ("committed", "aborted") else ""
 
     def check_with_view(
-        model: type[TwoPhaseCommit], part: Callable[[State], str] | None
+        model: type[TwoPhaseCommit], part: Callable[[State], str] | None, *, is_view: bool = False
     ) -> tuple[object, int]:
         calls = []
 
@@ -367,8 +366,9 @@ def test_states_with_the_same_view_are_checked_once(monkeypatch: pytest.MonkeyPa
                     calls.append((a, b))
                     return {final_state(a), final_state(b)} != {"committed", "aborted"}
 
-                over = (AnyState(part=part), AnyState(part=part))
-                return [Property(name="consistent", over=over, predicate=consistent)]
+                over = (AnyState(part=None if is_view else part),) * 2
+                predicate = on_views(consistent, part, part) if is_view else consistent
+                return [Property(name="consistent", over=over, predicate=predicate)]
 
         result = check(WithView(3))
         (tally,) = (t for t in result.tallies if t.property.name == "consistent")
@@ -376,11 +376,9 @@ def test_states_with_the_same_view_are_checked_once(monkeypatch: pytest.MonkeyPa
         return (result.exit_code, result.trace and result.trace.length, counts), len(calls)
 
     for model in (TwoPhaseCommit, AbortsAfterPrepare):
-        (whole, many), (parts, few) = (
-            check_with_view(model, None),
-            check_with_view(model, final_state),
-        )
-        assert parts == whole
+        whole, many = check_with_view(model, None)
+        viewed, few = check_with_view(model, final_state, is_view=True)
+        assert viewed == whole == check_with_view(model, final_state)[0]
         assert few < many
 
 

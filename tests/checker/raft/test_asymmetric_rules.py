@@ -65,7 +65,6 @@ def test_a_fault_of_one_pair_of_servers_is_found(way, pair, workers, monkeypatch
         return step(options, server, event)
 
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
-    monkeypatch.setattr("model_check.soundness.symmetry.ALL_STEPS", 0)
     model = RaftModel(parse_setup("--terms 1 --log-length 0"), Rules(step=faulty))
     result = check(model, workers=workers, only=["election_safety"])
     assert result.result == "violated"
