@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import json
+
+import pytest
+
 from model_check import check_trace
 from tests.promises.record_release import DATA
 
@@ -10,6 +14,12 @@ def test_a_correct_trace_with_every_field_and_spelling_passes():
     result = check_trace(DATA / "74e265a8-correct.jsonl")
     assert (result.exit_code, result.lines) == (0, 8)
     assert all(result.comparisons.values())
+
+
+@pytest.mark.parametrize("value", [10**6, -5, 0.5, True, "yes", [1], {"term": 1}, None])
+def test_fields_that_were_ignored_may_have_any_value(value):
+    *lines, _ = (DATA / "74e265a8-correct.jsonl").read_text(encoding="utf-8").splitlines()
+    assert check_trace({**json.loads(line), "vote": value, "applied": value} for line in lines)
 
 
 def test_a_violation_is_still_found():

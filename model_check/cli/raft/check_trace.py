@@ -24,8 +24,11 @@ Write one line of JSON after each step that changes a node, with the fields that
   role      "leader", or anything else
   entries   replace the log from index "from" on; each is [term, contents], or only a term
   snapshot  [index, term] of the last entry that it covers
+  vote      for --rules: whom it has voted for in its term; null or -1 for none
+  applied   for --rules, in place of "commit": the last index that it has applied
 
-Only the order of each node's own lines matters. See docs/raft/your-raft.md.
+Only the order of each node's own lines matters. The source repository has more, in
+docs/raft/your-raft.md.
 """
 
 
@@ -33,12 +36,14 @@ def flags() -> argparse.ArgumentParser:
     parser = Parser(
         prog="python -m model_check check-trace",
         description=DESCRIPTION,
-        epilog="exit codes: 0 no violation, 12 a property is violated, 3 nothing to compare,\n"
-        "2 invalid usage or a malformed line",
+        epilog="exit codes: 0 no violation, 12 a property is violated or a rule is broken,\n"
+        "3 too little to compare, 2 invalid usage or a malformed line",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    help_text = "the files of one run; - or none for standard input"
+    help_text = "the files of one run, plain or gzipped; - or none for standard input"
     parser.add_argument("files", nargs="*", metavar="FILE", help=help_text)
+    help_text = 'also check the rules of one node; "commit" must be its true commit index'
+    parser.add_argument("--rules", action="store_true", help=help_text)
     parser.add_argument("--json", metavar="RESULT", help="write the result as JSON to this file")
     return parser
 
@@ -51,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
     if not options.files and sys.stdin.isatty():
         raise UsageError("give the files of a trace, or pipe one to standard input")
     require_writable(options.json)
-    result = check_trace(*options.files or [STANDARD_INPUT])
+    result = check_trace(*options.files or [STANDARD_INPUT], rules=options.rules)
     print(result)
     if options.json:
         save_json(result.as_json(), options.json)

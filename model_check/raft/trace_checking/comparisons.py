@@ -31,10 +31,10 @@ from spec.invariants import (
 from spec.log import agreement, base_index, base_term, entries_from, last_index, term_at
 from spec.properties.base import Step
 from spec.properties.history_variables import Applied, Committed, Elected, facts, leads_on
-from spec.state import Entry, Index, Log, Server, Term
+from spec.state import Entry, Index, Leader, Log, Server, Term
 
 NO_EVENT = cast(Event, None)
-"""A trace does not say what caused a step, and Figure 3 does not ask."""
+"""A trace does not say what caused a step, and no property here asks."""
 
 
 class Observation(NamedTuple):
@@ -73,6 +73,8 @@ class History:
         self._applied: dict[Index, Observation] = {}
         self._overrun: dict[Index, Seen] = {}
         """For each last index of a log, the node whose commit index was furthest beyond it."""
+        self._led: dict[str, Log] = {}
+        """The log with which a node stopped leading, while it stays in that term."""
 
     def add(self, transition: Transition) -> Iterator[Comparison]:
         """Record one line, and yield its comparisons with the lines so far."""
@@ -84,8 +86,10 @@ class History:
             furthest = self._overrun.get(end)
             if furthest is None or after.commit_index > furthest.server.commit_index:
                 self._overrun[end] = transition.after
+        resumes = self._resumes(transition)
         for fact in _facts_of(transition):
-            yield from self._record(fact, transition.after)
+            if not (resumes and isinstance(fact, Elected)):
+                yield from self._record(fact, transition.after)
 
     def finish(self) -> Iterator[Comparison]:
         """Yield the comparisons that need all lines."""
@@ -99,21 +103,29 @@ class History:
         for end, seen in self._overrun.items():
             after_end = bisect_right(indices, end)
             for index in indices[after_end : after_end + 1]:
-                yield Comparison(
-                    state_machine_safety, self._applied[index], Observation(*seen), index
-                )
+                overrun = Observation(seen.line, seen.node, seen.server)
+                yield Comparison(state_machine_safety, self._applied[index], overrun, index)
+
+    def _resumes(self, transition: Transition) -> bool:
+        """Return whether a node leads its term again with the log that it had, as in openraft."""
+        node, before, after = (
+            transition.after.node,
+            transition.before.server,
+            transition.after.server,
+        )
+        if after.current_term != before.current_term:
+            self._led.pop(node, None)
+        elif isinstance(before.role, Leader):
+            self._led[node] = before.log
+        elif isinstance(after.role, Leader) and (led := self._led.get(node)):
+            return agreement(led, after.log) >= last_index(led)
+        return False
 
     def _compare_logs(self, transition: Transition) -> Iterator[Comparison]:
         before, after, first_changed = transition
         log = after.server.log
         if leads_on(before.server, after.server):
-            old, new = (_tail(seen.server.log, first_changed) for seen in (before, after))
-            yield Comparison(
-                leader_append_only,
-                Observation(before.line, before.node, replace(before.server, log=old)),
-                Observation(after.line, after.node, replace(after.server, log=new)),
-                Index(agreement(old, new) + 1),
-            )
+            yield change_of_log(leader_append_only, transition)
         for index in map(Index, range(first_changed, last_index(log) + 1)):
             link = _tail(log, index, count=1)
             entry, observed = link.entries[0], Observation(after.line, after.node, link)
@@ -144,6 +156,20 @@ class History:
                     yield Comparison(state_machine_safety, first, now, index)
                     if cast(Applied, first.value).entry.payload is UNKNOWN:
                         self._applied[index] = observed
+
+
+def change_of_log(predicate: Callable[[Step], bool | None], transition: Transition) -> Comparison:
+    """Compare a node before and after a line, with only the part of its log that may differ."""
+    before, after, first_changed = transition
+    old, new = (_tail(seen.server.log, first_changed) for seen in (before, after))
+    committed = min(before.server.commit_index, last_index(old))
+    earlier = replace(before.server, log=old, commit_index=committed)
+    return Comparison(
+        predicate,
+        Observation(before.line, before.node, earlier),
+        Observation(after.line, after.node, replace(after.server, log=new)),
+        Index(agreement(old, new) + 1),
+    )
 
 
 def _facts_of(transition: Transition) -> Iterator[Elected | Committed | Applied]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import os
 import re
 import sys
+import zlib
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterable, Iterator, Mapping
 from io import TextIOWrapper
@@ -18,6 +20,7 @@ from model_check.core.errors import ModelError
 Source = str | os.PathLike[str] | Iterable[Mapping[str, Any] | str]
 """The name of a file, or its lines as dictionaries or as JSON."""
 STANDARD_INPUT = "-"
+GZIP_MAGIC = b"\x1f\x8b"
 PADDING = " \t\r\n\0\ufeff"
 """White space, the zeros that a crash may leave in a file, and the BOM of a concatenated file."""
 LAST_TOKEN = re.compile(r"[\w.+\\-]*")
@@ -30,18 +33,22 @@ class UnreadableTrace(ModelError):
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
-    """The fields of a line. Those that are ``None`` keep their value."""
+    """The fields of a line. Those that are ``None`` keep their value, except ``vote``."""
 
     node: str | int
     term: Number | None = None
     role: str | None = None
+    vote: str | int | msgspec.UnsetType | None = msgspec.UNSET
     commit: Number | None = None
+    applied: Number | None = None
     snapshot: tuple[Number, Number] | None = None
     first_index: Number | None = msgspec.field(name="from", default=None)
     entries: list[int | tuple[int, Any]] | None = None  # msgspec crashes on Number in this union
 
 
 FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(Change))
+FIELDS_OF_RULES = frozenset({"vote", "applied"})
+"""Only ``--rules`` reads these: a trace of release 0.6 may use the names for anything."""
 
 
 class Line(NamedTuple):
@@ -58,10 +65,11 @@ class Line(NamedTuple):
 class Reader:
     """Reads the files of one run, and records what it has skipped."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, rules: bool = False) -> None:
         self.lines = 0
-        self.cut_short: list[Line] = []
-        self.other_fields: set[str] = set()
+        self.cut_short: list[str] = []
+        self.known_fields = FIELDS if rules else FIELDS - FIELDS_OF_RULES
+        self.given_fields: set[str] = set()
 
     def changes(self, sources: Iterable[Source]) -> Iterator[tuple[Line, Change]]:
         """Yield each line with its fields. Raises ``UnreadableTrace``."""
@@ -73,14 +81,20 @@ class Reader:
 
     def _changes_in_file(self, path: str) -> Iterator[tuple[Line, Change]]:
         is_piped = path == STANDARD_INPUT
+        name = "<stdin>" if is_piped else path
         try:
-            with open(sys.stdin.fileno() if is_piped else path, "rb", closefd=not is_piped) as file:
+            with open(sys.stdin.fileno() if is_piped else path, "rb", closefd=not is_piped) as raw:
+                file = gzip.GzipFile(fileobj=raw) if raw.peek(2)[:2] == GZIP_MAGIC else raw
                 if file.peek(2)[:2] in (BOM_UTF16_LE, BOM_UTF16_BE):  # PowerShell writes UTF-16
                     encoding, errors = "utf-16", "replace"
                 else:  # contents in another encoding stay distinct
                     encoding, errors = "utf-8", "surrogateescape"
                 with TextIOWrapper(file, encoding, errors) as text:
-                    yield from self._changes_in("<stdin>" if is_piped else path, text)
+                    yield from self._changes_in(name, text)
+        except EOFError:  # a crash leaves a gzip file without its end
+            self.cut_short.append(f"the end of {name}")
+        except (gzip.BadGzipFile, zlib.error) as error:
+            raise UnreadableTrace(f"{name}: invalid gzip: {error}") from None
         except OSError as error:
             raise UnreadableTrace(f"{path}: {error.strerror}") from None
 
@@ -100,9 +114,12 @@ class Reader:
                 unfinished = line
                 continue
             self.lines += 1
-            self.other_fields |= fields.keys() - FIELDS
-            yield line, _change_of(line, fields)
-        self.cut_short += [unfinished] if unfinished else []
+            self.given_fields.update(fields)
+            yield (
+                line,
+                _change_of(line, {k: v for k, v in fields.items() if k in self.known_fields}),
+            )
+        self.cut_short += [str(unfinished)] if unfinished else []
 
 
 def _text_of(item: Mapping[str, Any] | str, place: str) -> str:
@@ -135,6 +152,8 @@ def _object_in(line: Line) -> dict[str, Any] | None:
 
 def _change_of(line: Line, fields: dict[str, Any]) -> Change:
     """Validate the fields of a line. A number may be quoted, as Protocol Buffers write it."""
+    if fields.get("from") is not None and fields.get("entries", []) is None:
+        fields["entries"] = []  # Go writes an empty slice as null
     try:
         change = msgspec.convert(fields, Change, strict=False)
     except ValueError as error:

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+import re
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from model_check.core.values import show
 from model_check.raft.trace_checking.comparisons import Comparison, History, Observation
-from model_check.raft.trace_checking.lines import Reader, Source
+from model_check.raft.trace_checking.lines import FIELDS, Reader, Source, UnreadableTrace
 from model_check.raft.trace_checking.nodes import Nodes
+from model_check.raft.trace_checking.rules import NodeRules
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from spec.invariants import FIGURE_3
 from spec.log import base_index, base_term, entry_at, last_index
+from spec.properties.elections import ELECTIONS
 from spec.properties.history_variables import Applied, Committed, Elected
+from spec.properties.logs import LOGS
 from spec.state import Command, Entry, Index, Leader, Log, Server
 
-PROPERTIES = {prop.name: prop for prop in FIGURE_3}
+PROPERTIES = {prop.name: prop for prop in (*FIGURE_3, *ELECTIONS, *LOGS)}
 NEEDS = {
     "election_safety": 'two lines on which "role" becomes "leader"',
     "leader_append_only": 'a leader that adds to its "entries"',
@@ -26,6 +30,17 @@ NEEDS = {
     "state_machine_safety": 'two nodes whose "commit" reaches the same entry',
 }
 """What a trace must have before each property says anything about it."""
+RULES = {
+    "term_never_decreases": "a line",
+    "one_vote_per_term": 'a "vote", and a later line of that node and term',
+    "committed_never_cut": 'a node whose log changes after a "commit"',
+    "current_term_never_cut": "a node whose log changes after an entry of its term",
+    "commit_by_current_term": 'a leader that raises its "commit"',
+}
+"""The same for the rules of one node."""
+OTHER_ROLES = re.compile("follow|candidate|learner", re.IGNORECASE)
+OTHER_NAMES = {"role": "role|state|status|lead", "commit": "comm?it|appl|^ci$"}
+"""Patterns for what implementations call these fields."""
 LIMITS = "a trace cannot show other runs, stalls, stale reads or wrong replies"
 RESULTS = {EXIT_OK: "no violation", EXIT_VIOLATED: "violated", EXIT_STOPPED: "inconclusive"}
 MAX_SHOWN = 160
@@ -46,7 +61,7 @@ class Evidence:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Conflict:
-    """Two lines that violate a property."""
+    """Two lines that violate a property, or break a rule."""
 
     property: str
     index: int | None
@@ -54,7 +69,10 @@ class Conflict:
 
     def __str__(self) -> str:
         prop, place = PROPERTIES[self.property], f" at index {self.index}" * bool(self.index)
-        shown = [f"{prop.title} ({prop.name}) is violated{place}.", f"  {prop.statement}"]
+        heading = f"{prop.title} ({prop.name}) is violated{place}."
+        if prop.name in RULES:
+            heading = f"A rule of {prop.paper} is broken{place}: {prop.title} ({prop.name})."
+        shown = [heading, f"  {prop.statement}"]
         for one in self.lines:
             shown.append(f"  {one.file}:{one.line}: {_abbreviated(one.text)}")
             shown.append(_printable(f"    node {one.node} {one.meaning}"))
@@ -68,29 +86,36 @@ class TraceResult:
     violations: Mapping[str, Conflict]
     """The first conflict of each violated property, by the property's name."""
     comparisons: Mapping[str, int]
-    """For each property, the number of comparisons in which it could have failed."""
+    """For each property and rule, the number of comparisons in which it could have failed."""
     lines: int
     nodes: Sequence[str]
     remarks: Sequence[str]
     """What was skipped, or compared only in part."""
+    broken_rules: Mapping[str, Conflict] = field(default_factory=dict)
+    """The first conflict with each rule of one node, by the rule's name."""
+    lacks: str = ""
+    """Why a trace without a leader or a commit cannot pass, with the likely spelling."""
 
     @property
     def exit_code(self) -> int:
-        """12 for a violation, 3 if there was nothing to compare, and otherwise 0."""
-        if self.violations:
+        """12 for a violation or a broken rule, 3 if there was too little to compare, or else 0."""
+        if self.violations or self.broken_rules:
             return EXIT_VIOLATED
-        return EXIT_OK if any(self.comparisons.values()) else EXIT_STOPPED
+        return EXIT_OK if any(self.comparisons.values()) and not self.lacks else EXIT_STOPPED
 
     @property
     def verdict(self) -> str:
         """The last line of the report."""
-        if self.violations:
-            names = (f"{PROPERTIES[name].title} ({name})" for name in self.violations)
-            return f"violated: {', '.join(names)}"
+        if self.exit_code == EXIT_VIOLATED:
+            found = {"violated": self.violations, "broken rules": self.broken_rules}
+            return "; ".join(f"{kind}: {_titles(names)}" for kind, names in found.items() if names)
         if self.exit_code == EXIT_STOPPED:
-            return "inconclusive: the trace has nothing to compare"
+            return f"inconclusive: {self.lacks or 'the trace has nothing to compare'}"
         missing = ", ".join(name for name, count in self.comparisons.items() if not count)
-        return f"no violation in this run{f'; not compared: {missing}' * bool(missing)}; {LIMITS}"
+        gaps = f"; not compared: {missing}" * bool(missing)
+        if RULES.keys().isdisjoint(self.comparisons):
+            gaps += '; --rules checks more, if "commit" is the true commit index'
+        return f"no violation in this run{gaps}; {LIMITS}"
 
     def __bool__(self) -> bool:
         """Return whether something was compared and nothing is violated."""
@@ -98,11 +123,13 @@ class TraceResult:
 
     def __str__(self) -> str:
         rows = [f"lines {self.lines:,}   nodes {len(self.nodes):,}", *self.remarks, ""]
+        conflicts, needs = {**self.violations, **self.broken_rules}, NEEDS | RULES
+        width = max((len(PROPERTIES[name].title) for name in self.comparisons), default=0)
         for name, count in self.comparisons.items():
-            state = "violated" if name in self.violations else "not violated"
-            state = f"{state:12}   comparisons {count:,}" if count else f"needs {NEEDS[name]}"
-            rows.append(f"{PROPERTIES[name].title:22}{state}")
-        return "\n\n".join(["\n".join(rows), *map(str, self.violations.values()), self.verdict])
+            state = "not " * (name not in conflicts) + ("broken" if name in RULES else "violated")
+            state = f"{state:12}   comparisons {count:,}" if count else f"needs {needs[name]}"
+            rows.append(f"{PROPERTIES[name].title:{width}}  {state}")
+        return "\n\n".join(["\n".join(rows), *map(str, conflicts.values()), self.verdict])
 
     def as_json(self) -> dict[str, Any]:
         """Return the object that ``--json`` writes."""
@@ -110,43 +137,86 @@ class TraceResult:
         return {"schema_version": 1, **outcome, "verdict": self.verdict, **asdict(self)}
 
 
-def check_trace(*traces: Source) -> TraceResult:
+def check_trace(*traces: Source, rules: bool = False) -> TraceResult:
     """Check one run of any implementation of Raft against the five properties of Figure 3.
 
-    Each trace is the name of a file, or its lines as dictionaries or as JSON. The result is true if
-    something was compared and nothing is violated. Raises ``ModelError`` for a malformed line.
+    Each trace is the name of a file, or its lines as dictionaries or as JSON. ``rules`` also checks
+    the rules of one node. The result is true if something was compared and nothing failed. Raises
+    ``ModelError`` for a malformed line, unless the lines before it have already failed.
     """
-    reader, nodes, history = Reader(), Nodes(), History()
+    reader, nodes, history = Reader(rules=rules), Nodes(), History()
+    node_rules, errors = NodeRules(nodes.latest), list[UnreadableTrace]()
 
     def comparisons() -> Iterator[Comparison]:
-        for line, change in reader.changes(traces):
-            yield from history.add(nodes.apply(line, change))
+        try:
+            for line, change in reader.changes(traces):
+                transition = nodes.apply(line, change)
+                yield from history.add(transition)
+                if rules:
+                    yield from node_rules.add(transition)
+        except UnreadableTrace as error:
+            errors.append(error)
         yield from history.finish()
+        yield from node_rules.finish()
 
-    counts, violations = dict.fromkeys(PROPERTIES, 0), dict[str, Conflict]()
+    counts, conflicts = dict.fromkeys(NEEDS | RULES if rules else NEEDS, 0), dict[str, Conflict]()
     for comparison in comparisons():
         name, holds = comparison.predicate.__name__, comparison.holds()
         counts[name] += holds is not None
-        if holds is False and name not in violations:
+        if holds is False and name not in conflicts:
             _, first, second, index = comparison
             lines = _evidence(first, index), _evidence(second, index)
-            violations[name] = Conflict(property=name, index=index, lines=lines)
+            conflicts[name] = Conflict(property=name, index=index, lines=lines)
+    if errors and not conflicts:
+        raise errors[0]
     return TraceResult(
-        violations=violations,
+        violations={name: one for name, one in conflicts.items() if name not in RULES},
+        broken_rules={name: one for name, one in conflicts.items() if name in RULES},
         comparisons=counts,
         lines=reader.lines,
         nodes=tuple(nodes.latest),
-        remarks=tuple(_remarks(reader, nodes)),
+        remarks=(*_remarks(reader, nodes), *(f"stopped reading at {error}" for error in errors)),
+        lacks=_lacks(reader, nodes) if reader.lines else "",
     )
+
+
+def _lacks(reader: Reader, nodes: Nodes) -> str:
+    """Describe a trace that has neither a leader nor a commit, or seems to misspell one of them."""
+    hints = []
+    if not nodes.has_leader and (roles := [r for r in nodes.roles if not OTHER_ROLES.search(r)]):
+        likely = min(roles, key=lambda role: ("lead" not in role.lower(), role))
+        hints.append(f'if the role "{_abbreviated(likely)}" is the leader\'s, write "leader"')
+    found = {"role": nodes.has_leader, "commit": nodes.has_commit}
+    for name, pattern in OTHER_NAMES.items():
+        others = [f for f in reader.given_fields - FIELDS if re.search(pattern, f.lower())]
+        if others and not found[name] and name not in reader.given_fields:
+            likely = min(others, key=lambda other: (name not in other.lower(), other))
+            hints.append(f'if "{_abbreviated(likely)}" is the {name}, name that field "{name}"')
+    if any(found.values()) and not hints:
+        return ""
+    verbs = ["leads"] * (not nodes.has_leader) + ["commits"] * (not nodes.has_commit)
+    return "; ".join([f"no node {' or '.join(verbs)}", *hints])
 
 
 def _remarks(reader: Reader, nodes: Nodes) -> Iterator[str]:
     for line in reader.cut_short:
         yield f"{line} is cut short, and was skipped"
-    if reader.other_fields:
-        yield f"ignored fields: {_abbreviated(', '.join(sorted(reader.other_fields)))}"
+    if ignored := reader.given_fields - reader.known_fields:
+        advice = '; "vote" and "applied" need --rules' * bool(ignored & FIELDS)
+        yield f"ignored fields: {_abbreviated(', '.join(sorted(ignored)))}{advice}"
+    if nodes.fallen_term:
+        before, after, _ = nodes.fallen_term
+        yield (
+            f"{after.line}: the term of node {_abbreviated(after.node)} falls from "
+            f"{before.server.current_term} to {after.server.current_term}: either it has lost its "
+            "state, or another run begins here, which needs a command of its own"
+        )
     if nodes.lacks_contents:
         yield "entries without contents were compared by their terms only"
+
+
+def _titles(names: Iterable[str]) -> str:
+    return ", ".join(f"{PROPERTIES[name].title} ({name})" for name in names)
 
 
 def _evidence(observed: Observation, index: Index | None) -> Evidence:
@@ -167,9 +237,11 @@ def _meaning(observed: Observation, index: Index) -> str:
         case Log() as log:
             predecessor = f" after an entry of term {base_term(log)}" if index > 1 else ""
             return f"has {_at(log, index)}{predecessor}"
-        case Server(current_term=term, commit_index=commit, log=log) as server:
-            role = f"is leader of term {term} and " * isinstance(server.role, Leader)
-            return f"{role}has committed up to {commit}, with {_at(log, index)}"
+        case Server(current_term=term, commit_index=commit, log=log, voted_for=vote) as server:
+            role = f"is {'leader of' if isinstance(server.role, Leader) else 'in'} term {term}"
+            if not index:
+                return role + f", and has voted for {vote}" * (vote is not None)
+            return f"{role} and has committed up to {commit}, with {_at(log, index)}"
 
 
 def _at(log: Log, index: Index) -> str:

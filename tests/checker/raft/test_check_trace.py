@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import json
+import random
 import subprocess
 import sys
 import zlib
@@ -19,12 +21,17 @@ from impl.testing import Operator, simulate
 from model_check import ModelError, check_trace
 from model_check.cli.command_line import main
 from model_check.explorer.search_from_scenario import check_after
+from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.properties import server_in
 from model_check.raft.model.raft_model import RaftModel
-from model_check.raft.mutants import every, load
+from model_check.raft.mutants import every, find, load
+from model_check.runs.simulation import choose
+from model_check.runs.stepper import Stepper
 from spec import invariants
-from spec.log import base_index, base_term, compact, last_index, splice, term_at
+from spec.driver.disk import ServerOnDisk
+from spec.log import agreement, base_index, base_term, compact, last_index, splice, term_at
 from spec.properties.base import Step
+from spec.properties.catalog import PROPERTIES
 from spec.properties.history_variables import Applied, Committed, Elected, facts, initial_server
 from spec.state import Command, Entry, Follower, IndexOf, Leader, Snapshot
 from tests.support.doc_runner import ROOT
@@ -54,6 +61,7 @@ def line_of(server):
         "node": server.server_id,
         "term": server.current_term,
         "role": type(server.role).__name__,
+        "vote": server.voted_for,
         "commit": server.commit_index,
         "snapshot": [base_index(log), base_term(log)],
         "from": base_index(log) + 1,
@@ -72,6 +80,7 @@ def test_a_correct_run_is_compared_under_every_property():
     assert (bool(result), result.violations) == (True, {})
     assert {name for name, count in result.comparisons.items() if count} == FIGURE_3
     assert "cannot show other runs" in result.verdict
+    assert "--rules" in result.verdict
 
 
 @pytest.mark.parametrize(
@@ -135,9 +144,76 @@ def test_long_contents_are_abbreviated_but_still_differ():
 
 
 def test_the_verdict_names_the_properties_that_a_trace_gives_nothing_to_compare():
-    result = check_trace({**line, "role": "StateLeader"} for line in CORRECT)
+    result = check_trace({**line, "role": "follower"} for line in CORRECT)
     assert "not compared: election_safety, leader_append_only, leader_completeness" in str(result)
     assert check_trace([]).exit_code == check_trace(CORRECT[:1]).exit_code == 3
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "advice"),
+    [
+        ('"leader"', '"StateLeader"', 'no node leads; if the role "StateLeader" is'),
+        ('"leader"', '"primary"', 'no node leads; if the role "primary" is'),
+        ('"role"', '"state"', 'no node leads; if "state" is the role'),
+        ('"commit"', '"commitIndex"', 'no node commits; if "commitIndex" is the commit'),
+        ('"commit"', '"LastApplied"', 'no node commits; if "LastApplied" is the commit'),
+    ],
+)
+def test_a_misspelt_trace_does_not_pass(right, wrong, advice):
+    result = check_trace(text_of(LOST).replace(right, wrong).splitlines())
+    assert result.exit_code == 3
+    assert advice in result.verdict
+
+
+def test_a_trace_needs_a_leader_or_a_commit():
+    stored = [{"node": node, "from": 1, "entries": [1]} for node in "ab"]
+    assert check_trace(stored).verdict == "inconclusive: no node leads or commits"
+    assert check_trace({**line, "term": i, "role": "leader"} for i, line in enumerate(stored))
+
+
+def test_the_report_points_to_the_term_that_falls_between_two_runs():
+    assert "trace 2:1: the term of node a falls from 2 to 1" in str(check_trace(CORRECT, CORRECT))
+
+
+@pytest.mark.parametrize("ending", ["INFO", {"node": "a", "from": 9, "entries": [2]}])
+def test_a_malformed_line_hides_no_earlier_violation(ending):
+    result = check_trace([*LOST, ending])
+    assert [*result.violations] == ["leader_completeness"]
+    assert "stopped reading at trace 1:10: " in str(result)
+    assert check_trace([*CORRECT, {"node": "a", "term": 1}, ending], rules=True).broken_rules
+
+
+@pytest.mark.parametrize(
+    ("lost", "violated"),
+    [
+        ({}, []),
+        ({"term": 1}, ["election_safety"]),
+        ({"from": 3, "entries": []}, ["election_safety"]),
+    ],
+)
+def test_a_leader_may_resume_its_term_unless_it_has_lost_state(lost, violated):
+    appends = {"node": "b", "from": 3, "entries": [[2, "x"], [2, "y"]]}
+    restarts = {"node": "b", "role": "follower", "commit": 1, **lost}
+    resumes = {"node": "b", "role": "leader", "term": 2}
+    assert [*check_trace([*CORRECT, appends, restarts, resumes]).violations] == violated
+
+
+@pytest.mark.parametrize(
+    ("kept", "end"), [([1, 2, 2], 3), ([1], 2), ([1, 1, 1], 2)], ids=["all", "gap", "obsolete"]
+)
+def test_a_log_may_keep_entries_behind_its_snapshot(kept, end):
+    lines = [*CORRECT, {"node": "c", "snapshot": [2, 2], "from": 1, "entries": kept}]
+    assert check_trace([*lines, {"node": "c", "from": end + 1, "entries": [2]}], rules=True)
+    with pytest.raises(ModelError, match=f"at most {end + 1}"):
+        check_trace([*lines, {"node": "c", "from": end + 2, "entries": [2]}])
+
+
+def test_a_whole_state_is_compared_only_where_it_changes():
+    log = [[1, number] for number in range(100)]
+    lines = [{"node": "a", "commit": n, "from": 1, "entries": log[:n]} for n in range(100)]
+    assert sum(check_trace(lines).comparisons.values()) < 500
+    lines.append({"node": "a", "from": 1, "entries": [*log[:50], [1, "other"], *log[51:]]})
+    assert {conflict.index for conflict in check_trace(lines).violations.values()} == {51}
 
 
 @st.composite
@@ -175,10 +251,15 @@ def runs(draw):
 
 def violated_by_any_pair(steps):
     """Evaluate the properties on all states of all times, and on all facts."""
-    states, history = [step.after for step in steps], defaultdict(list)
+    states, history, led = [step.after for step in steps], defaultdict(list), {}
     for step in steps:
+        term = step.after.server_id, step.after.current_term
+        resumes = term in led and agreement(led[term], step.after.log) >= last_index(led[term])
         for fact in facts(replace(step.before, commit_index=0), step.after, ()):
-            history[type(fact)].append(fact)
+            if not (resumes and isinstance(fact, Elected)):
+                history[type(fact)].append(fact)
+        if isinstance(step.after.role, Leader):
+            led[term] = step.after.log
     elections = [(a, b) for a, b in combinations(history[Elected], 2) if a != b]
     cases = {
         "election_safety": elections,
@@ -208,6 +289,83 @@ def test_a_violation_is_found_exactly_if_all_pairs_have_one_in_any_order_of_the_
             break
 
 
+# --- The rules of one node ------------------------------------------------------------------------
+
+FOLLOWS = {"node": "c", "term": 2, "commit": 1, "from": 1, "entries": [[1, "é"], [2, None]]}
+LEADS = {**FOLLOWS, "term": 3, "role": "leader"}
+
+
+def with_rules(*lines):
+    return check_trace([*CORRECT, *({"node": "c", **line} for line in lines)], rules=True)
+
+
+@pytest.mark.parametrize(
+    ("lines", "name", "section"),
+    [
+        ([FOLLOWS, {"term": 1}], "term_never_decreases", "§5.1"),
+        ([{"term": 2, "vote": "a"}, {"vote": "b"}], "one_vote_per_term", "§5.2"),
+        ([{"term": 2, "vote": "a"}, {"vote": None}], "one_vote_per_term", "§5.2"),
+        ([{"term": 2, "vote": 7}, {"vote": 0}], "one_vote_per_term", "§5.2"),
+        ([FOLLOWS, {"commit": 0, "from": 1, "entries": None}], "committed_never_cut", "§5.4.3"),
+        (
+            [{**FOLLOWS, "commit": None, "applied": 1}, {"applied": 0, "from": 1, "entries": []}],
+            "committed_never_cut",
+            "§5.4.3",
+        ),
+        ([FOLLOWS, {"from": 2, "entries": []}], "current_term_never_cut", "§5.3"),
+        ([LEADS, {"commit": 2}], "commit_by_current_term", "§5.4.2"),
+    ],
+)
+def test_a_broken_rule_is_reported_with_its_line_sentence_and_section(lines, name, section):
+    result = with_rules(*lines)
+    assert (result.exit_code, result.violations, [*result.broken_rules]) == (12, {}, [name])
+    assert result.verdict.startswith("broken rules: ")
+    assert [one["line"] for one in result.as_json()["broken_rules"][name]["lines"]] == [9, 10]
+    (sentence,) = (prop.statement for prop in PROPERTIES if prop.name == name)
+    assert f"{section} is broken" in str(result)
+    assert f"\n  {sentence}\n" in str(result)
+
+
+HARMLESS = {
+    **{f"a vote after {v!r}": [{"term": 2, "vote": v}, {"vote": "b"}] for v in (None, -1, "", 0)},
+    "a vote as number and name": [{"term": 2, "vote": 7}, {"vote": "7"}],
+    "a term before its vote": [{"term": 1, "vote": "a"}, {"term": 2}, {"vote": "b"}],
+    "a restart during a write": [FOLLOWS, {"commit": 0, "from": 2, "entries": []}],
+    "a leader's restart during a write": [
+        {**LEADS, "commit": 0},
+        {"from": 3, "entries": [3]},
+        {"role": "follower", "from": 3, "entries": []},
+    ],
+    "a snapshot beyond the log": [{**FOLLOWS, "term": 1, "entries": [1]}, {"snapshot": [2, 2]}],
+    "an older snapshot": [FOLLOWS, {"snapshot": [1, 1]}, {**FOLLOWS, "snapshot": [0, 0]}],
+    "a leader that applies old entries": [LEADS, {"applied": 2}],
+    "a commit on the line of the election": [FOLLOWS, {**LEADS, "commit": 2}],
+}
+
+
+@pytest.mark.parametrize("case", HARMLESS)
+def test_what_correct_nodes_do_breaks_no_rule(case):
+    result = with_rules(*HARMLESS[case])
+    assert result, str(result)
+
+
+def test_a_vote_of_0_counts_if_there_is_a_node_0():
+    votes, node_0 = [{"term": 2, "vote": 0}, {"vote": 1}], {"node": 0}
+    for lines in ([*votes, node_0], [node_0, *votes]):
+        assert [*with_rules(*lines).broken_rules] == ["one_vote_per_term"]
+
+
+def test_only_the_flag_checks_the_rules(tmp_path):
+    (tmp_path / "run").write_text(text_of([*CORRECT, {"node": "a", "term": 1}]), encoding="utf-8")
+    command = ["check-trace", str(tmp_path / "run")]
+    assert (main(command), main([*command, "--rules"])) == (0, 12)
+
+
+def test_what_a_node_has_applied_is_compared():
+    lines = [{"node": n, "applied": 1, "from": 1, "entries": [n]} for n in (1, 2)]
+    assert [*check_trace(lines, rules=True).violations] == ["state_machine_safety"]
+
+
 # --- Files ----------------------------------------------------------------------------------------
 
 AS_PEOPLE_WRITE = {
@@ -215,6 +373,9 @@ AS_PEOPLE_WRITE = {
     "BOM": text_of(LOST).encode("utf-8-sig"),
     "concatenated BOMs": b"".join(text_of([line]).encode("utf-8-sig") for line in LOST),
     "UTF-16": text_of(LOST).encode("utf-16"),
+    "gzip": gzip.compress(text_of(LOST).encode()),
+    "gzipped UTF-16": gzip.compress(text_of(LOST).encode("utf-16")),
+    "gzip without its end": gzip.compress(text_of(LOST).encode())[:-8],
     "Latin-1": text_of(LOST).encode("latin-1"),
     "no final newline": text_of(LOST).rstrip().encode(),
     "blank lines and padding": text_of(LOST).replace("\n", " \n\n\t").encode(),
@@ -272,8 +433,16 @@ def test_a_malformed_line_gets_the_file_the_line_and_the_cause(text, cause, tmp_
     assert cause in message
 
 
+def test_a_corrupt_gzip_file_is_refused(tmp_path):
+    (tmp_path / "run").write_bytes(gzip.compress(b"")[:10] + b"\xff" * 20)
+    with pytest.raises(ModelError, match="run: invalid gzip"):
+        check_trace(tmp_path / "run")
+
+
 def test_the_function_takes_python_values_and_raises_for_others():
-    assert check_trace({"node": n, "from": 1, "entries": [(1, b"\xff")]} for n in (1, 2))
+    assert check_trace(
+        {"node": n, "commit": 1, "from": 1, "entries": [(1, b"\xff")]} for n in (1, 2)
+    )
     with pytest.raises(ModelError, match="trace 2:1: cannot be written as JSON"):
         check_trace([], [{"node": object()}])
     with pytest.raises(ModelError, match="absent: No such file"):
@@ -326,6 +495,36 @@ def test_the_counterexample_of_a_mutant_violates_the_same_property(mutant):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("name", ["B01", "B02", "B03", "B05", "B15", "B19", "B31", "E01", "E02"])
+def test_the_counterexample_of_a_mutant_breaks_the_same_rule_before_any_harm(name):
+    mutant = find(name)
+    trace = check_after(RaftModel(mutant.setup, load(mutant)), mutant.schedule).trace
+    result = check_trace((line_of(step.outcome.state) for step in trace.steps), rules=True)
+    assert (result.violations, [*result.broken_rules]) == ({}, [mutant.noticed_by])
+
+
+def random_run(model, seed, depth=300):
+    """Yield the lines of a random walk, except those of a server with a pending write."""
+    walk, rng = Stepper(model, tuple(next(iter(model.initial_states()))), []), random.Random(seed)
+    while len(walk.steps) < depth and (step := choose(walk, rng)):
+        walk.take(step)
+        state = step.outcome.state
+        if server_in(state) and not (isinstance(state, ServerOnDisk) and state.disk.pending):
+            yield line_of(server_in(state))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("flags", ["", "--with all", "--profile server --with parallel-write"])
+def test_random_runs_of_the_correct_rules_break_no_rule(flags):
+    model, compared = RaftModel(parse_setup(f"--terms 6 --log-length 8 {flags}")), set()
+    for seed in range(10):
+        result = check_trace(random_run(model, seed), rules=True)
+        assert result.exit_code != 12, str(result)
+        compared |= {name for name, count in result.comparisons.items() if count}
+    assert compared | FIGURE_3 == result.comparisons.keys()
+
+
+@pytest.mark.slow
 def test_a_run_of_our_own_server_with_power_losses_and_snapshots_has_no_violation():
     lines = []
 
@@ -347,8 +546,8 @@ def test_a_run_of_our_own_server_with_power_losses_and_snapshots_has_no_violatio
 
     with simulate(1) as simulation:
         simulation.run(scenario(Operator(*simulation, 3)))
-    result = check_trace(lines)
-    assert not result.violations, str(result)
+    result = check_trace(lines, rules=True)
+    assert result, str(result)
     assert all(result.comparisons.values())
     assert any(line["snapshot"] != [0, 0] for line in lines)
 
