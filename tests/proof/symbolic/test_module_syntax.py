@@ -24,13 +24,17 @@ from model_check.raft.proof.symbolic.subset.operands import is_special_method
 from tests.proof.symbolic.test_edited_rules import ROOT, mutant_of, prove_edited
 
 PROBE = """
+from inspect import isclass, isfunction
 from typing import get_type_hints
+import spec
 from spec import quorum, raft, state
 from spec.driver import disk
 from spec.state import Configuration, Entry, IndexOf, Log, RequestId
 
-for record in filter(lambda value: isinstance(value, type), list(vars(state).values())):
+for record in filter(isclass, list(vars(state).values())):
     get_type_hints(record)  # as a codec does
+for function in filter(isfunction, list(vars(spec).values())):
+    get_type_hints(function)  # since Python 3.14, an annotation is evaluated only when it is read
 alone, three = Configuration(old=frozenset({1})), Configuration(old=frozenset({1, 2, 3}))
 log = Log(entries=(Entry(term=1, payload=three),))
 server = raft.recover(server_id=1, configuration=alone, current_term=1, voted_for=None, log=log)

@@ -19,10 +19,12 @@ from impl.testing import Operator, ServerNode, simulate
 PEM = serialization.Encoding.PEM
 SPELLED_OUT = x509.UnrecognizedExtension(x509.OID_BASIC_CONSTRAINTS, bytes.fromhex("3003010100"))
 """``CA:FALSE``, which DER omits as the default. OpenSSL accepts it, and CAs have issued it."""
+NOT_FOR_TLS = ec.SECP256K1
+"""A curve whose keys OpenSSL loads, but for which TLS 1.3 has no signature scheme."""
 UNUSABLE = {
     "has expired": {"days": (-9, -1)},
     "is not yet valid": {"days": (1, 9)},
-    "fails a TLS handshake": {"curve": ec.BrainpoolP256R1},
+    "fails a TLS handshake": {"curve": NOT_FOR_TLS},
 }
 OTHER = {"member": "client", "client": "member"}
 
@@ -100,7 +102,7 @@ def test_a_node_starts_with_an_unusable_client_certificate_and_reports_it(folder
         await asyncio.sleep(4)
         assert "fails a TLS handshake" in node.problems()["settings"].text
 
-    renew(folder, "client", curve=ec.BrainpoolP256R1)
+    renew(folder, "client", curve=NOT_FOR_TLS)
     run_with_files(folder, scenario)
 
 
