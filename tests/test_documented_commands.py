@@ -50,6 +50,7 @@ SMALLER_MEASUREMENTS = {
 }
 """Commands that exit with 1 if so short a run falls short of their goal, with what they print."""
 WITH_SMALLER_CONSTANTS = {
+    "--all-mutants": {"model_check.cli.raft.mutants.every": lambda: [find("B25"), find("D01")]},
     "prove --code --mutants": {"model_check.cli.prove.code.every": lambda: [find("B01")]},
     "prove --mutants": {
         "model_check.cli.prove.protocol.PARTS": [

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.old_version import WITH_LIBRARY, old_source, python_of
+from tests.support.old_version import PEERS, WITH_LIBRARY, old_source, python_of
 from tests.support.processes import PATIENCE_S, ROOT, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -51,11 +51,6 @@ class Members(ExitStack):
             self.ask(member, f"verify {self._rounds}")
 
 
-@pytest.fixture(params=WITH_LIBRARY)
-def release(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 @pytest.fixture
 def old(release: str, tmp_path: Path) -> Path:
     if (source := old_source(tmp_path / "old", release)) is None:
@@ -63,6 +58,7 @@ def old(release: str, tmp_path: Path) -> Path:
     return source
 
 
+@pytest.mark.parametrize("release", WITH_LIBRARY)
 def test_the_programs_of_a_release_still_work_and_open_its_data(release, old, tmp_path) -> None:
     """A single member has no peer that could repair what it reads."""
     with Members(release, tmp_path, size=1) as members:
@@ -76,6 +72,7 @@ def test_the_programs_of_a_release_still_work_and_open_its_data(release, old, tm
 
 
 @pytest.mark.parametrize("is_corpus", [False, True], ids=["catalogue", "corpus"])
+@pytest.mark.parametrize("release", PEERS)
 def test_members_are_upgraded_and_rolled_back(is_corpus, release, old, tmp_path) -> None:
     with Members(release if is_corpus else "catalogue", tmp_path) as members:
         for member in 1, 2, 3:

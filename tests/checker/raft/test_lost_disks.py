@@ -1,4 +1,4 @@
-"""``--with lost-disk``: its scenarios are exhausted, its mutants killed, and its flags checked."""
+"""``--with lost-disk``: its scenarios and its flags. ``test_mutants`` kills its mutants."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ import pytest
 from model_check import Reductions, check
 from model_check.cli import check as check_command
 from model_check.cli.command_line import main
-from model_check.cli.raft.mutants import run
 from model_check.raft.bounds import flags
 from model_check.raft.lost_disk.driver import Driver, Rules
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Machine
-from model_check.raft.mutants import Mutant, every
+from model_check.raft.mutants import every
 from spec.messages import PreVote, PreVoteResponse
 from spec.recovery.replacement import response_for_lost_partner
 from spec.state import Index, ServerId, Term
@@ -33,7 +32,6 @@ QUICK_SCENARIOS = {
     "stale-pair",
     "upgrade-learner",
 }
-SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15", "D22", "D24", "D26", "D27"}
 Capture = pytest.CaptureFixture[str]
 
 
@@ -52,16 +50,6 @@ def test_scenario_is_exhausted_and_reaches_its_listed_witnesses_and_goals(name: 
     reached = [t.property.name for t in result.witnesses if not t.holds]
     reached += [goal.name for goal in result.goals if goal.holds and goal.applicable]
     assert sorted(reached) == sorted(scenario.reaches)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "mutant", [pytest.param(m, marks=long_if(m.name in SLOW_MUTANTS), id=m.name) for m in MUTANTS]
-)
-def test_mutant_is_killed_with_a_counterexample(mutant: Mutant) -> None:
-    row = run(mutant, workers=2)
-    assert row.as_expected, str(row)
-    assert row.steps
 
 
 def test_every_property_beyond_figure_3_kills_a_mutant() -> None:

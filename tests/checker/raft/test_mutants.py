@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from model_check import Reductions, check
-from model_check.cli.raft.mutants import run
+from model_check.cli.raft.mutants import run, with_harm
 from model_check.explorer.scenarios import BadScenario
 from model_check.explorer.search_from_scenario import check_after
 from model_check.raft.bounds.flags import parse_setup
@@ -28,23 +28,24 @@ from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, PLAIN
 pytestmark = pytest.mark.slow
 
 MUTANTS = [mutant for mutant in every() if not mutant.scenario]
-"""The mutants of the lost-disk model are tested in ``test_lost_disks``."""
-RUNNABLE = [m for m in MUTANTS if not m.not_in_spec]
+"""The mutants of ``spec``'s rules, without those of the lost-disk model."""
 KILLED = {m.name: m for m in MUTANTS if m.noticed_by}
 
 
-LONG = {"B30", "B42", "B44", "B51", "L20", "X36", "X48", "X68", "X89", "X96"}
-"""The mutants that take up to a minute."""
+LONG = {"X68"}
+"""The mutants that take minutes."""
 
 
 @pytest.mark.parametrize(
     "mutant",
-    [pytest.param(m, marks=pytest.mark.long if m.name in LONG else ()) for m in RUNNABLE],
+    [pytest.param(m, marks=pytest.mark.long if m.name in LONG else ()) for m in every()],
     ids=lambda m: m.name,
 )
-def test_every_mutant_has_its_expected_result(mutant: Mutant) -> None:
-    row = run(mutant, workers=2)
+def test_every_mutant_has_its_expected_result_and_harm(mutant: Mutant) -> None:
+    """Each is a row of ``--all-mutants``."""
+    row = with_harm(run(mutant, workers=2))
     assert row.as_expected, str(row)
+    assert row.steps or not mutant.scenario, "a lost disk's mutant has a counterexample"
 
 
 MAIN_JOB = parse_setup("--servers 3 --terms 3")
