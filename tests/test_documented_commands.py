@@ -117,7 +117,7 @@ def test_ci_runs_every_command_of_a_page(page: Path, run_by_ci) -> None:
 
 
 def test_ci_runs_every_proof_in_full() -> None:
-    assert "\nmake prove\n" in (ROOT / ".ci/run").read_text()
+    assert '\nmake prove "${on_optimised[@]}"\n' in (ROOT / ".ci/run").read_text()
 
 
 def python(words: str) -> subprocess.CompletedProcess[str]:
