@@ -32,8 +32,8 @@ MUTANTS = [mutant for mutant in every() if not mutant.scenario]
 KILLED = {m.name: m for m in MUTANTS if m.noticed_by}
 
 
-LONG = {"X68"}
-"""The mutants that take minutes."""
+LONG = {"B51", "L20", "X48", "X68"}
+"""The mutants with the largest searches."""
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ LONG = {"X68"}
 )
 def test_every_mutant_has_its_expected_result_and_harm(mutant: Mutant) -> None:
     """Each is a row of ``--all-mutants``."""
-    row = with_harm(run(mutant, workers=2))
+    row = with_harm(run(mutant, workers=1))
     assert row.as_expected, str(row)
     assert row.steps or not mutant.scenario, "a lost disk's mutant has a counterexample"
 
