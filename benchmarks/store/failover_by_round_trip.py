@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.common import replace_between
 from benchmarks.store.failover import GIVE_UP_S, NODES, Range, plot, row
 from impl.testing import Operator, simulate
-from impl.testing.checks.recovery import agree
+from impl.testing.simulator.clusters import agree
 from impl.testing.simulator.network import LATENCY_S
 
 BEGIN, END = "<!-- begin: failover by round trip -->", "<!-- end: failover by round trip -->"

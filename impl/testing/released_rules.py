@@ -14,14 +14,14 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import precondition, rule
 
-from impl.testing.checks import availability
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.faults import corruption, impostors, stale_leader, stray_connections
+from impl.testing.faults import stray_connections
 from impl.testing.faults.points import Place, Point
-from impl.testing.procedures import backups, endings, members, mistakes, repairs, wrong_commands
+from impl.testing.linearizability.requests import Request
+from impl.testing.procedures import backups, members, mistakes, repairs, wrong_commands
 from impl.testing.running.runner import StateMachine
+from impl.testing.scenarios import availability, corruption, endings, impostors, stale_leader
 from impl.testing.workloads.generator import LARGE_BYTES
-from impl.testing.workloads.requests import Request
 
 Rule = Callable[..., None]
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from impl.client import Client
-from impl.testing.workloads.requests import Words
+from impl.testing.linearizability.requests import Words
 from tests.support.linearizability import NEVER, Operation, parts, written
 
 

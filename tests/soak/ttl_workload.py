@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count
 
+from impl.testing.linearizability.requests import Words
 from impl.testing.workloads.plain_client import NotExecuted, UnknownOutcome
-from impl.testing.workloads.requests import Words
 from tests.soak.clients import RedisClient
 
 TTLS_MS = 4_000, 20_000, 600_000

@@ -10,6 +10,7 @@ from typing import cast
 
 from impl.client.connection import Connection, encode
 from impl.store.redis.execution.fair_scheduling import LARGE
+from impl.testing.linearizability.requests import Words
 from impl.testing.workloads.plain_client import (
     REPLY_S,
     NotExecuted,
@@ -17,7 +18,6 @@ from impl.testing.workloads.plain_client import (
     UnknownOutcome,
     result_of,
 )
-from impl.testing.workloads.requests import Words
 
 PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
 """Its reply is so long that a thread renders it."""

@@ -1,6 +1,6 @@
 """Check the cluster clock against true time, as far as the faults of clocks allow.
 
-``checks.history`` has the other half: no request sees a key that has expired.
+``linearizability.history`` has the other half: no request sees a key that has expired.
 """
 
 from __future__ import annotations
@@ -8,11 +8,12 @@ from __future__ import annotations
 import asyncio
 
 from impl.consensus.clock.cluster import ROUND_S
-from impl.testing.checks.history import TOLERANCE_MS, History
-from impl.testing.checks.recovery import RECOVERY_S, check_clears
+from impl.testing.checks.recovery import check_clears
 from impl.testing.faults.injection import Injector
 from impl.testing.faults.points import Point
-from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.linearizability.history import TOLERANCE_MS, History
+from impl.testing.observation.committed_log import CommittedLog
+from impl.testing.simulator.clusters import RECOVERY_S
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import ServerNode
 

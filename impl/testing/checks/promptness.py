@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from contextlib import closing
 from random import Random
 
+from impl.testing.linearizability.requests import Words
 from impl.testing.simulator import disk, network
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import ServerNode
 from impl.testing.workloads.plain_client import NotExecuted, PlainClient, UnknownOutcome
-from impl.testing.workloads.requests import Words
 
 ROUND_TRIPS, FSYNCS = 5, 3
 """A client connects and asks, a follower forwards, and the leader replicates after another entry.

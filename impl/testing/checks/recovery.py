@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import compress, permutations
+from itertools import permutations
 from pathlib import Path
 
 from impl.consensus.membership import address_book
@@ -14,15 +14,13 @@ from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.storage.files import locked_descriptors
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import WAL_BYTES
-from impl.machine import Failure
 from impl.testing.simulator.background import until
+from impl.testing.simulator.clusters import RECOVERY_S, agree
 from impl.testing.simulator.disk import LATENCY_S
 from impl.testing.simulator.log_capture import Log
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import Node, ServerNode
 
-RECOVERY_S = 25.0
-"""The longest that recovery may take: two connections may hang one after the other."""
 RECONNECT_S = 3.0
 """Long enough for one attempt to connect to time out, and for the next to succeed."""
 AFTERMATH_S = 0.7
@@ -35,20 +33,6 @@ SPARE_ENTRIES = 60
 """A log may keep these for a peer's snapshot transfer, whose end is not worth waiting for."""
 PROTOCOL_ERROR = "an impossible message"
 DATA_LOSS = "has lost entries", "older copy", "leads without"
-LOCAL_ATTRIBUTES = {
-    "on_change": "a node's own listeners",
-    "clock_ms": "the time of this node's last query",
-    "number": "0 before each command; a database's number is also its position",
-    "gone": "memory that is still to be freed",
-    "limits": "settings of this node",
-    "quota": "a setting of this node",
-    "_sorted_keys": "an index for this node's watchers",
-    "_quiet": "belongs to this node's watchers",
-    "_skipped": "spares this node's watchers a TRIMMED after a restore",
-    "_own": "depends on the copies that this node has made",
-    "_family": "the copies that this node has made",
-}
-"""The attributes of the key-value store that are not replicated, each with the reason."""
 
 
 async def check_clears(
@@ -57,19 +41,6 @@ async def check_clears(
     """Wait until ``find`` returns no case of a problem. Otherwise fail with what it returns."""
     await until(loop, lambda: not find(), within_s)
     assert not find(), f"{problem}: {find()}"
-
-
-async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
-    """Wait until the nodes follow one leader and have applied the same entries."""
-    deadline = loop.time() + RECOVERY_S
-    while True:
-        await asyncio.sleep(0.05)
-        loop.raise_errors()
-        views = [(n.raft.leader, n.raft.applied_index) if n.task else None for n in nodes]
-        if len(set(views)) == 1 and views[0] and views[0][0]:
-            return
-        by_node = dict(zip(map(str, nodes), views, strict=True))
-        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
 
 
 async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
@@ -105,46 +76,6 @@ async def check_reconnected(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         return [f"{a} misses {b}" for a, b in pairs if b.member in a.process.peers.failures()]
 
     await check_clears(loop, "slow to reconnect", missing, RECONNECT_S)
-
-
-def check_replicas(nodes: Sequence[Node]) -> None:
-    """Check that the nodes' state machines are equal, attribute by attribute."""
-    books = [node.server.machine.book for node in nodes if isinstance(node, ServerNode)]
-    assert all(book == books[0] for book in books), f"the address books differ: {books}"
-    ignored = LOCAL_ATTRIBUTES.keys() if books else frozenset()
-    first, *others = [state_of(node.state_machine, ignored) for node in nodes]
-    for node, other in zip(nodes[1:], others, strict=True):
-        paths = sorted(p for p in first.keys() | other.keys() if first.get(p) != other.get(p))
-        assert not paths, f"the replicas differ: {nodes[0]} and {node} in {paths[:9]}"
-
-
-def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> dict[str, object]:
-    """Return every value in an object by its path, except those that are empty or 0."""
-    seen: set[int] = set()
-
-    def walk(value: object, path: str) -> Iterator[tuple[str, object]]:
-        match value:
-            case bool() | int() | float() | str() | bytes() | Failure() | None:
-                if value:
-                    yield path, (type(value).__name__, value)
-            case Mapping():
-                items = [(key, item) for key, item in value.items() if not callable(item)]
-                if items:
-                    yield path, [key for key, _ in items]  # the order can decide what is evicted
-                for key, item in items:
-                    yield from walk(item, f"{path}[{key!r}]")
-            case Sequence() | Set():
-                ordered = sorted(value, key=repr) if isinstance(value, Set) else value
-                for position, item in compress(enumerate(ordered), ordered):
-                    yield from walk(item, f"{path}[{position}]")
-            case _ if not callable(value) and id(value) not in seen:
-                seen.add(id(value))
-                for kind in ("__struct_fields__", "__slots__", "__dict__"):
-                    for name in getattr(value, kind, ()):
-                        if name not in ignored:
-                            yield from walk(getattr(value, name, None), f"{path}.{name}")
-
-    return dict(walk(machine, ""))
 
 
 async def check_resources(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:

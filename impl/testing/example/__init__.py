@@ -4,6 +4,4 @@
 ``setup``              what is drawn for it: a deployment, limits and clients
 ``deployment``         how its cluster is installed and created
 ``small_limits``       limits that a few dozen requests reach
-``situations``         the rare situations that examples should reach
-``timeline``           what a failure prints
 """

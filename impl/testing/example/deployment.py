@@ -12,11 +12,10 @@ from typing import Any
 from impl.consensus.member import open_directory
 from impl.consensus.membership.invitation import show_cluster
 from impl.store.config.sources import configure
-from impl.testing.checks.recovery import RECOVERY_S, agree
 from impl.testing.faults.points import Place
 from impl.testing.monitors.versions import EarlierVersions
 from impl.testing.simulator.background import until
-from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.clusters import RECOVERY_S, Operator, agree
 from impl.testing.simulator.names import DOMAIN
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.simulator.simulation import Simulation

@@ -10,30 +10,29 @@ from typing import Literal, TypeVar
 
 from impl.testing.checks import promptness, recovery
 from impl.testing.checks.cluster_time import ClusterTime
-from impl.testing.checks.history import History
 from impl.testing.checks.properties import Monitor
 from impl.testing.example import small_limits
 from impl.testing.example.deployment import Installer
 from impl.testing.example.setup import Setup
-from impl.testing.example.situations import Situations
-from impl.testing.example.timeline import Timeline
 from impl.testing.faults.catalog import CLOCK_OFFSETS_MS, cut_power
 from impl.testing.faults.injection import ONSET_S, Injector
 from impl.testing.faults.points import Place, Point
+from impl.testing.linearizability.history import History
 from impl.testing.monitors.commit_notices import CommitNoticeMonitor
-from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.monitors.deadlines import watch_deadlines
-from impl.testing.monitors.detection import Detector
 from impl.testing.monitors.disk_use import DiskUse
 from impl.testing.monitors.durability import DiskModel
+from impl.testing.monitors.every_run import simulate
 from impl.testing.monitors.member_changes import MemberChangeMonitor
 from impl.testing.monitors.messages import MessageMonitor
 from impl.testing.monitors.prepared_entries import PreparedEntries
 from impl.testing.monitors.reads import ReadMonitor
+from impl.testing.observation.committed_log import CommittedLog
+from impl.testing.observation.detection import Detector
+from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.background import Background, Work, until
-from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.clusters import RECOVERY_S, Operator, agree
 from impl.testing.simulator.nodes import Node, ServerNode
-from impl.testing.simulator.simulation import simulate
 from impl.testing.workloads.traffic import LOCKS, Traffic
 from spec.log import last_index
 from spec.properties.base import Step
@@ -67,8 +66,6 @@ class System:
         self.loop = loop = self._simulation.loop
         self.timeline = Timeline(loop)
         self.note = self.timeline.note
-        self.situations = situations = Situations()
-        situations.listeners.append(self.timeline.note_situation)
 
         deployment, self.limits = self.setup.deployment, self.setup.server_limits()
         settings = {"heartbeat": HEARTBEAT, "request_timeout": deployment.request_timeout}
@@ -76,14 +73,10 @@ class System:
         self.installer = Installer(deployment, self._simulation, operator)
 
         self.committed_log = log = CommittedLog(operator, self.limits.store)
-        self.history = History(
-            log, self.limits, situations, self.timeline.now, loop.true_ms(), self._slowest_clock_ms
-        )
+        self.history = History(log, self.limits, self.timeline)
         self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), Random(seed))
         self._background = Background(loop)
-        self.injector = Injector(
-            operator, self._background, self.traffic, situations, self.timeline
-        )
+        self.injector = Injector(operator, self._background, self.traffic, self.timeline)
         self.injector.hiccups = deployment.hiccups()
         self.injector.has_unsteady_clock = deployment.unsteady_clock
         self.time = ClusterTime(loop, log, self.history, self.injector)
@@ -97,7 +90,7 @@ class System:
         self._prepared_entries = PreparedEntries(log, self.history)
         MessageMonitor(operator)
         MemberChangeMonitor(operator)
-        Detector(operator, situations)
+        Detector(operator, self.timeline)
         operator.for_each_node(self._set_up)
         operator.observe(self._on_step)
         self.injector.points.listeners.append(self._on_point)
@@ -108,13 +101,9 @@ class System:
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
         node.on_start += watch_deadlines, self._prepared_entries.watch
-        disk = DiskModel(self._simulation, node, self.situations)
+        disk = DiskModel(self._simulation, node, self.timeline)
         self._monitors[node] = disk, ReadMonitor(self.loop, node), CommitNoticeMonitor(node)
         self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)
-
-    def _slowest_clock_ms(self) -> int:
-        clocks = [node.raft.time for node in self.operator.nodes if node.task]
-        return min((clock.now_ms() for clock in clocks if clock.is_known), default=0)
 
     def _on_point(self, point: Point) -> None:
         """Try a recovery at many more file operations than the faults can fall on."""
@@ -297,7 +286,7 @@ class System:
     async def _check_recovered(self) -> None:
         """Compare all that a write could repair, and only then check that the nodes serve."""
         nodes = self.operator.nodes
-        await recovery.agree(self.loop, nodes)
+        await agree(self.loop, nodes)
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
         await self.traffic.check_listeners()
@@ -306,7 +295,7 @@ class System:
         await self._make_room()
         await asyncio.gather(*map(self._check_serves, self.voters()))
         self.stop_removed()
-        await recovery.agree(self.loop, nodes)
+        await agree(self.loop, nodes)
         await recovery.check_queues(self.loop, self.voters())
         await recovery.check_descriptors(self.loop, nodes)
         await recovery.check_closed_connections(self.loop)
@@ -326,7 +315,7 @@ class System:
         """Check that a node accepts a write, answers a read, and is ready."""
         for request in self.traffic.probes():
             await self.traffic.insist(node, request)
-        is_ready = await until(self.loop, lambda: self.is_ready(node), recovery.RECOVERY_S)
+        is_ready = await until(self.loop, lambda: self.is_ready(node), RECOVERY_S)
         assert is_ready, f"a node is not ready after healing: {node}"
 
     # --- Safety ---------------------------------------------------------------------------------

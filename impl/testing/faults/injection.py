@@ -8,9 +8,6 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from random import Random
 
-from impl.testing.checks.recovery import RECOVERY_S
-from impl.testing.example.situations import Situation, Situations
-from impl.testing.example.timeline import Timeline
 from impl.testing.faults.catalog import (
     FAULTS,
     Nemesis,
@@ -19,8 +16,10 @@ from impl.testing.faults.catalog import (
     reset_links_of,
 )
 from impl.testing.faults.points import Place, Point, Points
+from impl.testing.observation.situations import Situation
+from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.background import Background, until
-from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.clusters import RECOVERY_S, Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.workloads.traffic import Traffic
 from spec.log import last_index
@@ -62,16 +61,11 @@ class Injector:
     """
 
     def __init__(
-        self,
-        cluster: Operator,
-        background: Background,
-        traffic: Traffic,
-        situations: Situations,
-        timeline: Timeline,
+        self, cluster: Operator, background: Background, traffic: Traffic, timeline: Timeline
     ) -> None:
         self.nemesis = Nemesis(cluster)
         self._cluster, self._background, self._traffic = cluster, background, traffic
-        self._situations, self._timeline = situations, timeline
+        self._timeline = timeline
         self._random = Random(cluster.loop.random.random())
         self.is_healthy = True
         """Whether no fault was injected since the start, or since the cluster last recovered."""
@@ -88,7 +82,7 @@ class Injector:
         self._hiccups_until = cluster.loop.now + AFTER_LOAD_S
         self._is_outlasting = False
         """Whether a fault now lasts until the other nodes have served."""
-        self.points = Points(cluster, situations)
+        self.points = Points(cluster, timeline)
         self.points.listeners.append(self._on_point)
 
     # --- At once --------------------------------------------------------------------------------
@@ -194,7 +188,7 @@ class Injector:
         node, part = point.node, FAULTS[name].part
         if point.place is Place.FILE and name in ("crash", "power_loss", "blackout"):
             node.machine.crash()
-            self._situations.reach(Situation.CRASH_IN_DISK_JOB)
+            self._timeline.reach(Situation.CRASH_IN_DISK_JOB)
         elif point.place is Place.FILE and name == "full_disk":
             node.disk.is_full, node.disk.free_pages = True, 0
         self.nemesis.busy.add((node, part))  # no other fault may come first
@@ -282,7 +276,7 @@ class Injector:
         if name.startswith("clock"):
             self.wrong_clocks.add(node)
         if name == "restart":
-            self._situations.reach(Situation.GRACEFUL_STOP)
+            self._timeline.reach(Situation.GRACEFUL_STOP)
 
     async def end_all(self) -> None:
         """End all faults. Those that wait for a point get a last chance as the others end."""

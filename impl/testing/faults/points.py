@@ -19,8 +19,9 @@ from random import Random
 from typing import NamedTuple
 
 from impl.consensus.transport.wire import PeerMessage
-from impl.testing.example.situations import Situation, Situations
-from impl.testing.monitors.taps import tap, tap_messages
+from impl.testing.observation.situations import Situation
+from impl.testing.observation.taps import tap
+from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 
@@ -58,7 +59,7 @@ class Point(NamedTuple):
 class Points:
     """Tells its listeners of each point that a node of a cluster reaches."""
 
-    def __init__(self, cluster: Operator, situations: Situations) -> None:
+    def __init__(self, cluster: Operator, timeline: Timeline) -> None:
         self.listeners: list[Callable[[Point], None]] = []
         self._counts: Counter[tuple[str, str]] = Counter()
         self._last_operation: dict[Node, str] = {}
@@ -66,23 +67,24 @@ class Points:
         self._last_step: tuple[Node | None, float, str] = None, 0.0, ""
         """The latest situation, with its node and its time."""
         cluster.for_each_node(self._watch)
-        situations.listeners.append(self._on_situation)
+        timeline.listeners.append(self._on_situation)
 
     def _watch(self, node: Node) -> None:
         node.disk.before_operation = partial(self._before_operation, node)
         node.disk.before_job = partial(self._reach_after_step, Place.JOB, node)
-        node.on_start.append(self._watch_messages)
+        node.on_send.append(self._on_send)
+        node.on_start.append(
+            lambda _: tap(node.process.peers, "deliver", partial(self._deliver, node))
+        )
 
-    def _watch_messages(self, node: Node) -> None:
-        def deliver(original: Callable[..., None], source: int, message: PeerMessage) -> None:
-            original(source, message)
-            self._reach(Place.MESSAGE, node, f"receives {type(message).__name__}")
+    def _on_send(self, node: Node, _to: int, message: PeerMessage) -> None:
+        self._reach_after_step(Place.MESSAGE, node, f"sends {type(message).__name__}")
 
-        def on_send(_to: int, message: PeerMessage) -> None:
-            self._reach_after_step(Place.MESSAGE, node, f"sends {type(message).__name__}")
-
-        tap(node.process.peers, "deliver", deliver)
-        tap_messages(node, on_send)
+    def _deliver(
+        self, node: Node, deliver: Callable[..., None], source: int, message: PeerMessage
+    ) -> None:
+        deliver(source, message)
+        self._reach(Place.MESSAGE, node, f"receives {type(message).__name__}")
 
     def _before_operation(self, node: Node, name: str, path: str) -> None:
         """Reach a point whose kind is the gap between the previous operation and this one."""

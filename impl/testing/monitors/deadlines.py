@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from impl.consensus.node.requests.pending import Answer, Outcome
-from impl.testing.monitors.taps import tap
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.nodes import Node
 
 SLACK_S = 0.3

@@ -10,7 +10,7 @@ from contextlib import closing
 import apsw
 
 from impl.consensus.storage.snapshots import Reference
-from impl.testing.monitors.taps import tap
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.filesystem import BASE_VFS
 from impl.testing.simulator.nodes import Node
 from spec.events import Persist, PersistEntries, PersistSnapshot

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from impl.consensus.transport.wire import Forward, PeerMessage
-from impl.testing.monitors.taps import tap, tap_messages
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 from spec.messages import InstallSnapshot
@@ -21,9 +21,9 @@ class MessageMonitor:
         self._terms: dict[int, Term] = {}
         """The term in which each write was forwarded, by its request ID."""
         cluster.for_each_node(lambda node: node.on_start.append(self._on_start))
+        cluster.for_each_node(lambda node: node.on_send.append(self._on_send))
 
     def _on_start(self, node: Node) -> None:
-        tap_messages(node, partial(self._on_send, node))
         tap(node.process.peers, "deliver", partial(self._receive, node))
 
     def _on_send(self, node: Node, _to: int, message: PeerMessage) -> None:

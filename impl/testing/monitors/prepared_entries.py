@@ -12,10 +12,10 @@ from unittest.mock import patch
 
 from impl.consensus.node.requests.preparation import Draft
 from impl.store.data.store import KeyValueStore
-from impl.testing.checks.history import History
-from impl.testing.checks.versions import records_of
-from impl.testing.monitors.committed_log import CommittedLog
-from impl.testing.monitors.taps import tap
+from impl.testing.linearizability.history import History
+from impl.testing.linearizability.versions import records_of
+from impl.testing.observation.committed_log import CommittedLog
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.nodes import Node
 from spec.log import last_index
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from impl.consensus.node.requests.pending import Answer, Done, Outcome
-from impl.testing.monitors.taps import tap
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Loop
 from spec.events import ReadReady, ReadRequest

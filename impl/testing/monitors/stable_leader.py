@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from math import inf
 
 from impl.consensus.clock.local import Timing
-from impl.testing.monitors.observed import ObservedNode
+from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Loop, Machine
 from spec.events import ElectionTimeout, HeartbeatTimeout, Receive
 from spec.messages import (
@@ -79,7 +79,7 @@ class StableLeader:
         self._terms: defaultdict[tuple[object, Term], _Term] = defaultdict(_Term)
         self._processes: dict[ServerId, Machine] = {}
 
-    def check(self, node: ObservedNode, step: Step) -> None:
+    def check(self, node: Node, step: Step) -> None:
         """Check that a step does not end a leadership that must last."""
         before, after = step.before, step.after
         cluster = node.process.admission.identity.cluster
@@ -100,7 +100,7 @@ class StableLeader:
                 term.links.clear()
             term.leader = after if isinstance(after.role, Leader) else None
 
-    def _forget_if_disturbed(self, node: ObservedNode, server: ServerId, term: _Term) -> None:
+    def _forget_if_disturbed(self, node: Node, server: ServerId, term: _Term) -> None:
         """Forget the links of a server that has restarted, or whose clock drifts."""
         if node.speed == 1 and self._processes.get(server) is node.machine:
             return
@@ -109,7 +109,7 @@ class StableLeader:
         if term.leader is not None and term.leader.server_id == server:
             term.links.clear()
 
-    def _record_arrival(self, node: ObservedNode, step: Step, event: Receive, term: _Term) -> None:
+    def _record_arrival(self, node: Node, step: Step, event: Receive, term: _Term) -> None:
         now, timing, me = self._loop.now, node.raft.timing, step.before.server_id
         match event.message:
             case AppendEntries():

@@ -17,9 +17,9 @@ from impl.embedding.classes.commands import Call, Command
 from impl.embedding.objects.dataclass_state_machine import ObjectMachine
 from impl.embedding.replicated import Replicated
 from impl.errors import Stopped, TooLarge, Unavailable
-from impl.testing.monitors.taps import tap
 from impl.testing.objects.plain_objects import PlainObject, is_of_command, is_same, outcome_of
 from impl.testing.objects.simulation import ObjectNode
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.clusters import Cluster
 
 

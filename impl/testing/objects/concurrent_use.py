@@ -16,13 +16,13 @@ from typing import Any
 from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.replicated import Replicated
 from impl.errors import ClientError, Stopped, TooLarge
-from impl.testing.checks.recovery import RECOVERY_S, agree, check_clears, check_quiet
+from impl.testing.checks.recovery import check_clears, check_quiet
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.objects.call_history import CallHistory, UserCall
 from impl.testing.objects.plain_objects import PlainObject
 from impl.testing.objects.simulation import ObjectNode
 from impl.testing.simulator.background import Background, until
-from impl.testing.simulator.clusters import Cluster
+from impl.testing.simulator.clusters import RECOVERY_S, Cluster, agree
 from impl.testing.workloads.lock_users import LockUsers
 
 Use = Callable[[Replicated[Any]], Awaitable[object]]

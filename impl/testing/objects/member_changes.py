@@ -8,11 +8,10 @@ from random import Random
 from typing import Any
 
 from impl.errors import ChangeRefused, ClientError, Unavailable
-from impl.testing.checks.recovery import RECOVERY_S, agree
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.objects.simulation import ObjectNode
 from impl.testing.simulator.background import until
-from impl.testing.simulator.clusters import Cluster
+from impl.testing.simulator.clusters import RECOVERY_S, Cluster, agree
 
 FAULTS = "crash", "power_loss", "restart", "partition", "pause", "reset_links"
 STEP_S = 1.0

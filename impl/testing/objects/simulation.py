@@ -10,10 +10,10 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, 
 from impl.embedding.classes.schema import Schema
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
+from impl.testing.monitors.every_run import simulate
 from impl.testing.objects.misuse_detection import StrictMachine
 from impl.testing.simulator.clusters import Cluster
 from impl.testing.simulator.nodes import EmbeddedNode
-from impl.testing.simulator.simulation import simulate
 
 S = TypeVar("S")
 R = TypeVar("R")

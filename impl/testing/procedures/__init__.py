@@ -5,5 +5,4 @@
 ``mistakes``        stale copies, duplicates, and a new node that is stuck
 ``wrong_commands``  administrative commands that must be refused
 ``repairs``         a move, a lost journal, bit rot, a rollback, and a failed addition
-``endings``         the scenario with which an example may end
 """

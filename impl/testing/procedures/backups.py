@@ -10,10 +10,10 @@ from impl.consensus.backup.restore import stopped
 from impl.consensus.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, verify
 from impl.consensus.config.address import parse_members
 from impl.store.server.offline_backup import restore
-from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.linearizability.requests import Request
+from impl.testing.observation.situations import Situation
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.requests import Request
 from spec.state import ServerId
 
 STAYS_DOWN = "crash", "power_loss"
@@ -43,7 +43,7 @@ async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
     saved = verify(file)
     assert about.index >= committed, f"a backup is stale: {about.index} of {committed} entries"
     log.check(f"the backup of {node}", log.load(saved.chunks()), about.index)
-    system.situations.reach(Situation.BACKUP)
+    system.timeline.reach(Situation.BACKUP)
     return saved
 
 
@@ -102,7 +102,7 @@ def _restore_directories(system: System, saved: VerifiedSnapshot) -> None:
         assert snapshot is not None, "a restored directory has a snapshot"
         chunks = list(storage.snapshot_chunks(snapshot.data))
     system.expect_new_cluster(snapshot.last_included_index, chunks)
-    system.situations.reach(Situation.RESTORE)
+    system.timeline.reach(Situation.RESTORE)
 
 
 async def _lose_disk_before_all_have_run(system: System) -> None:

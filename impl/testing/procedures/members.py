@@ -8,9 +8,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from random import Random
 
 from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
-from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.faults.injection import ONSET_S
+from impl.testing.observation.situations import Situation
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import PROCEDURE_S
 from impl.testing.simulator.nodes import ServerNode
@@ -94,7 +94,7 @@ async def lose_disk(system: System, selector: NodeSelector, downtime_s: float) -
     await rejoin(system, node)
     if node in voters:
         system.note(f"{node} is ready")
-        system.situations.reach(Situation.NEW_DISK)
+        system.timeline.reach(Situation.NEW_DISK)
     injector.is_suspended = False
 
 

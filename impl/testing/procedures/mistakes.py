@@ -1,7 +1,7 @@
 """An operator's mistakes that a healthy cluster must survive without losing a write.
 
 Each begins with a healed cluster, since a copy is detected only while a peer that saw its newer
-state is up. ``impl.testing.faults.impostors`` has what may happen amid other faults.
+state is up. ``impl.testing.scenarios.impostors`` has what may happen amid other faults.
 """
 
 from __future__ import annotations

@@ -9,13 +9,14 @@ from collections.abc import Awaitable, Callable
 from random import Random
 
 from impl.consensus.storage.snapshots import Reference
-from impl.testing.checks.recovery import RECOVERY_S, agree, check_quiet
+from impl.testing.checks.recovery import check_quiet
 from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.linearizability.requests import Request
 from impl.testing.procedures import members
 from impl.testing.procedures.wrong_commands import expect_refusal
 from impl.testing.simulator.background import until
+from impl.testing.simulator.clusters import RECOVERY_S, agree
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.requests import Request
 
 EVIDENCE_S = 0.8
 """Long enough for nodes to store what their peers have acknowledged."""

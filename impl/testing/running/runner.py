@@ -22,9 +22,9 @@ from hypothesis import HealthCheck, Phase
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
-from impl.testing.replaying import REPRODUCE, shrunk
 from impl.testing.running import internals
 from impl.testing.running.recording import recording
+from impl.testing.running.replay import REPRODUCE, shrunk
 
 STEPS = 20
 """The default number of steps in an example."""

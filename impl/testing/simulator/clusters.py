@@ -13,7 +13,6 @@ from typing import Generic, TypeVar
 from impl.consensus.membership import recovery_commands
 from impl.consensus.membership.change_commands import Refusal
 from impl.errors import OutcomeUnknown
-from impl.testing.checks.recovery import agree
 from impl.testing.simulator.disks import Disks
 from impl.testing.simulator.names import DOMAIN
 from impl.testing.simulator.network import NetworkLoop
@@ -24,9 +23,24 @@ from spec.recovery.identity import numbers_in
 
 N = TypeVar("N", bound=Node)
 
+RECOVERY_S = 25.0
+"""The longest that recovery may take: two connections may hang one after the other."""
 PROCEDURE_S = 60.0
 """The longest that a procedure may take, whatever faults occur meanwhile."""
 POLL_S = 0.25
+
+
+async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Wait until the nodes follow one leader and have applied the same entries."""
+    deadline = loop.time() + RECOVERY_S
+    while True:
+        await asyncio.sleep(0.05)
+        loop.raise_errors()
+        views = [(n.raft.leader, n.raft.applied_index) if n.task else None for n in nodes]
+        if len(set(views)) == 1 and views[0] and views[0][0]:
+            return
+        by_node = dict(zip(map(str, nodes), views, strict=True))
+        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
 
 
 class Cluster(ABC, Generic[N]):

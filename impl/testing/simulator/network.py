@@ -15,11 +15,11 @@ from types import SimpleNamespace
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from impl.testing.monitors.stable_leader import StableLeader
 from impl.testing.simulator.certificates import shake_hands
 from impl.testing.simulator.log_capture import Log
 from impl.testing.simulator.names import NameServer
 from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
+from spec.properties.base import Step
 
 LATENCY_S = 0.0005, 0.002
 TCP_TIMEOUT_S, RETRANSMISSION_S = 10.0, 900.0
@@ -56,8 +56,8 @@ class NetworkLoop(Loop):
         self.wiretap: Callable[[Machine | None, Machine | None, bytes], None] | None = None
         """Called with the sender, the receiver and the data of each write."""
         self.log = Log(self)
-        self.stable_leader = StableLeader(self)
-        """The monitor that all nodes share."""
+        self.on_step: list[Callable[[Any, Step], None]] = []
+        """Called with each node and each of its steps, also one that changes nothing."""
 
     def close(self) -> None:
         super().close()

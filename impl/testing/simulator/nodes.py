@@ -21,6 +21,7 @@ from impl.consensus.health_conditions import Problem
 from impl.consensus.member import Member, open_directory
 from impl.consensus.node import node as raft
 from impl.consensus.storage.files import StorageError
+from impl.consensus.transport.wire import PeerMessage
 from impl.embedding.member.lifecycle import Host
 from impl.errors import OutcomeUnknown, Unavailable
 from impl.machine import Result, StateMachine
@@ -30,7 +31,6 @@ from impl.store.data.store import KeyValueStore
 from impl.store.monitoring.readiness import why_not_ready
 from impl.store.server.limits import ServerLimits
 from impl.store.server.server import StoreServer
-from impl.testing.monitors.timers import TimerContract
 from impl.testing.simulator import certificates
 from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.disks import Disks
@@ -38,7 +38,7 @@ from impl.testing.simulator.names import SimulatedResolver
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.scripts import InProcess
 from impl.testing.simulator.virtual_time_loop import Machine
-from spec.events import Effects, Event, Restart
+from spec.events import Effects, Event
 from spec.properties.base import Step
 from spec.state import Server as RaftState
 
@@ -125,6 +125,8 @@ class Node(ABC):
         """The programs that have its address while it is down. They end when it starts."""
         self.on_start: list[Callable[[Node], None]] = []
         """Called when a process has loaded its data, before it runs."""
+        self.on_send: list[Callable[[Node, int, PeerMessage], None]] = []
+        """Called with each message that it sends, after the receiver's number."""
         self.observe: Callable[[Node, Step], None] | None = None
         """Called with each step of the Raft rules, before its effects are executed."""
         self.task: asyncio.Task[str | None] | None = None
@@ -188,16 +190,21 @@ class Node(ABC):
             self._on_exit(str(error))
         else:
             self.task.add_done_callback(lambda task: self._on_exit(task.result()))
-            self.process.peers.resolver = cache(partial(SimulatedResolver, self._loop.names))
+            peers = self.process.peers
+            peers.resolver = cache(partial(SimulatedResolver, self._loop.names))
+            vars(peers)["send"] = partial(self._send, peers.send)
             for observer in self.on_start:
                 observer(self)
 
+    def _send(self, send: Callable[..., bool], to: int, message: PeerMessage) -> bool:
+        for listener in self.on_send:
+            listener(self, to, message)
+        return send(to, message)
+
     def _on_step(self, before: RaftState, event: Event, after: RaftState, effects: Effects) -> None:
         step = Step(before, event, after, effects)
-        if isinstance(event, Restart):
-            self._timers = TimerContract(self)
-        self._timers.check(step)
-        self._loop.stable_leader.check(self, step)
+        for listener in self._loop.on_step:
+            listener(self, step)
         if self.observe is not None and (effects or after is not before):
             self.observe(self, step)
 

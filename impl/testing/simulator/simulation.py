@@ -44,13 +44,8 @@ class Simulation(NamedTuple):
 
 
 @contextmanager
-def simulate(seed: int = 0) -> Iterator[Simulation]:
-    """Open a simulation, which owns the process until the block ends.
-
-    Meanwhile ``os.fsync``, ``Path.rename``, ``Path.unlink``, ``mmap.mmap`` and SQLite's default VFS
-    are replaced, ``random`` and the IDs of locks are seeded, the logger ``impl`` is captured, and
-    the cycle collector is off. So do not run two simulations at once, or threads that write files.
-    """
+def open_simulation(seed: int) -> Iterator[Simulation]:
+    """Take over the process until the block ends; see ``impl.testing.simulate``."""
     with ExitStack() as stack:
         stack.enter_context(warnings.catch_warnings())
         warnings.simplefilter("ignore", ResourceWarning)  # crashed processes close no files

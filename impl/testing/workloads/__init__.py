@@ -1,7 +1,6 @@
 """The clients of the stateful tests. All use the same few keys, and share one history.
 
 ``traffic``         runs all clients, singly or as a steady load; start reading here
-``requests``        a command, a transaction or a script, and what became of it
 ``generator``       draws requests from the store's table of commands
 ``client``          a connection that pipelines requests, selects databases and watches keys
 ``cache``           such a connection with a client-side cache, which the server must invalidate

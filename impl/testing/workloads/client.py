@@ -11,11 +11,8 @@ from typing import Self, cast
 from impl.client.connection import Connection, encode
 from impl.store.server.limits import ServerLimits
 from impl.store.server.server import STOPPING
-from impl.testing.checks.history import History
-from impl.testing.simulator.network import Endpoint
-from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.plain_client import REPLY_S
-from impl.testing.workloads.requests import (
+from impl.testing.linearizability.history import History
+from impl.testing.linearizability.requests import (
     Error,
     Operation,
     Request,
@@ -25,6 +22,9 @@ from impl.testing.workloads.requests import (
     parsed,
     shown,
 )
+from impl.testing.simulator.network import Endpoint
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.plain_client import REPLY_S
 
 
 async def lose_replies(connection: Connection | None, random: Random) -> None:

@@ -12,12 +12,11 @@ from random import Random
 
 from impl.store.redis.commands.data import COMMANDS
 from impl.store.redis.commands.syntax import Part
-from impl.testing.workloads.requests import Request, Words
+from impl.testing.linearizability.requests import DATABASES, Request, Words
 
 KEYS = b"t1", b"t1", b"t2", b"t3"
 RARE_KEY = b"t4"
 """Only some clients use it, so it is often missing."""
-DATABASES = 0, 0, 1
 USUAL = "get", "get", "get", "set", "set", "append", "incr", "del", "mset", "revisions"
 """Half of all commands are these, so that keys exist, change and are read often."""
 BEYOND_KEYS = {

@@ -9,10 +9,10 @@ from random import Random
 from unittest.mock import ANY
 
 from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
-from impl.testing.checks.history import History
+from impl.testing.linearizability.history import History
+from impl.testing.linearizability.requests import Error, Request
 from impl.testing.workloads.client import lose_replies
 from impl.testing.workloads.plain_client import REPLY_S
-from impl.testing.workloads.requests import Error, Request
 
 
 class LibraryClient:

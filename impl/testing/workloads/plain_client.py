@@ -10,7 +10,7 @@ import hiredis
 
 from impl.client import NOT_DONE
 from impl.client.connection import encode
-from impl.testing.workloads.requests import Words
+from impl.testing.linearizability.requests import Words
 
 REPLY_S = 5.0
 """How long a client waits for a reply."""

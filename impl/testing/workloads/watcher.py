@@ -10,11 +10,11 @@ from typing import Any
 
 import impl.client
 from impl.store.data.revisions import ALL, Event, Position
-from impl.testing.checks.history import History
-from impl.testing.example.situations import Situation
+from impl.testing.linearizability.history import History
+from impl.testing.linearizability.requests import Error, Status, shown, status_of
+from impl.testing.observation.situations import Situation
 from impl.testing.simulator.nodes import ServerNode
 from impl.testing.workloads.client import Client
-from impl.testing.workloads.requests import Error, Status, shown, status_of
 
 BLOCK_MS, WAKE_MS = 300, 30
 """A read blocks so long, and must return a change that its node has applied this much earlier."""
@@ -101,7 +101,7 @@ class Watcher:
     def _on_trimmed(self, reply: object) -> None:
         assert self._position is not None, "it has asked for the changes after a position"
         assert self._history.may_be_trimmed(self._position), f"a watcher is trimmed early: {reply}"
-        self._history.situations.reach(Situation.WATCHER_TRIMMED)
+        self._history.timeline.reach(Situation.WATCHER_TRIMMED)
         self._position = None
 
     def _check(self, node: ServerNode, entries: list[Any], due: int) -> None:
@@ -113,7 +113,7 @@ class Watcher:
         )
         if events:
             if self._node not in (None, node):
-                self._history.situations.reach(Situation.WATCHER_RESUMED)
+                self._history.timeline.reach(Situation.WATCHER_RESUMED)
             self._node, self._position = node, (events[-1].revision, events[-1].number)
 
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from impl.testing.checks import availability
 from impl.testing.procedures.repairs import ACCIDENTS
+from impl.testing.scenarios import availability
 from impl.testing.stateful import StoreMachine, replay
 
 ALONE = [

@@ -15,7 +15,7 @@ from impl.consensus.node.node import Node
 from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
-from impl.testing.example.situations import Situation
+from impl.testing.observation.situations import Situation
 from impl.testing.running.runner import run
 from impl.testing.stateful import StoreMachine, check, replay
 from tests.mutants import ROOT, find

@@ -22,7 +22,7 @@ from impl.consensus.membership.address_book import (
 from impl.consensus.node.limits import Limits
 from impl.machine import Result, restore_at_once
 from impl.store.data.limits import StoreLimits
-from impl.testing.monitors.taps import tap
+from impl.testing.observation.taps import tap
 from impl.testing.simulator.filesystem import FileSystem
 from spec.state import ServerId
 from tests.support.scripted_cluster import ScriptedCluster, command

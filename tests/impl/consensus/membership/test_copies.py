@@ -19,8 +19,8 @@ from hypothesis.stateful import initialize, invariant, rule
 
 from impl.testing import Operator, simulate
 from impl.testing.checks import fencing
-from impl.testing.faults import impostors
 from impl.testing.running.runner import StateMachine
+from impl.testing.scenarios import impostors
 from impl.testing.stateful import SEEDS, StoreMachine, check, replay
 
 NODES = st.sampled_from([0, 1, 2])

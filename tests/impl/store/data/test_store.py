@@ -28,7 +28,7 @@ from impl.store.data.glob import matcher, matches
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import COMMANDS
-from impl.testing.checks.recovery import state_of
+from impl.testing.observation.replicas import state_of
 from spec.driver.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId
 from tests.support.redis_commands import (

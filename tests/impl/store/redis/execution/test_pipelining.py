@@ -24,7 +24,7 @@ from impl.store.redis.network.connection import ClientConnection
 from impl.store.redis.network.listener import ClientListener
 from impl.store.redis.services import ClientLimits
 from impl.store.redis.watching.change_stream import Watchers
-from impl.testing.checks.recovery import state_of
+from impl.testing.observation.replicas import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 
 ABOUT = {"Server": {"node": 1}}

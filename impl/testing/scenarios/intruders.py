@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.faults import impostors, stale_leader, stray_connections
+from impl.testing.faults import stray_connections
 from impl.testing.procedures import members
+from impl.testing.scenarios import impostors, stale_leader
 
 KINDS = (
     *impostors.KINDS,

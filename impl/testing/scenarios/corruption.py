@@ -14,10 +14,10 @@ from impl.consensus.storage.application_marker import bind_directory
 from impl.consensus.storage.files import DirectoryInUse
 from impl.consensus.storage.journal import requires_identity
 from impl.consensus.storage.snapshots import Reference
-from impl.testing.checks.recovery import RECOVERY_S
-from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import System
+from impl.testing.observation.situations import Situation
 from impl.testing.simulator.background import until
+from impl.testing.simulator.clusters import RECOVERY_S
 from impl.testing.simulator.nodes import ServerNode
 
 BLOCK = 64
@@ -48,7 +48,7 @@ async def corrupt_while_stopped(system: System, node: ServerNode, random: Random
             target = random.choice(sorted(paths))
             system.note(f"{node} starts after {_corrupt(system, node, target, random)}")
             if not await _opens(node):
-                system.situations.reach(Situation.DAMAGE_REFUSED)
+                system.timeline.reach(Situation.DAMAGE_REFUSED)
             shutil.rmtree(node.place)
             shutil.copytree(intact, node.place)
         await _check_wrong_directory_is_refused(node, random)

@@ -16,6 +16,7 @@ from impl.store.redis.scripts import calls as script_calls
 from impl.store.redis.scripts import runner
 
 Words = tuple[bytes, ...]
+DATABASES = 0, 0, 1
 REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
 """The error codes that a valid request may get without being executed, whatever the data is."""
 TOO_SLOW, TOO_LARGE = str(runner.TIMED_OUT), str(script_calls.TOO_MANY_CHANGES)
@@ -125,7 +126,7 @@ class Status(Enum):
 
 @dataclass(eq=False, slots=True)
 class Operation:
-    """A request that was sent. ``first`` and ``last`` are versions of ``checks.history``."""
+    """A request that was sent. ``first`` and ``last`` are versions of ``history``."""
 
     request: Request
     where: str

@@ -1,11 +1,11 @@
-"""What has happened in an example, for the reader of a failure."""
+"""What has happened in an example: the situations that it has reached, and a failure's report."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import groupby
 
-from impl.testing.example.situations import Situation
+from impl.testing.observation.situations import Situation
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Loop
 from spec.log import base_index
@@ -25,6 +25,9 @@ class Timeline:
     def __init__(self, loop: Loop) -> None:
         self._loop, self._began = loop, loop.now
         self._lines: list[str] = []
+        self.reached: set[Situation] = set()
+        self.listeners: list[Callable[[Situation, Node], None]] = []
+        """Called whenever a node gets into a situation."""
 
     def now(self) -> float:
         """Return the seconds since the example began."""
@@ -34,12 +37,17 @@ class Timeline:
         """Add a line."""
         self._lines.append(f"{self.now():8.3f} s  {text}")
 
-    def note_situation(self, situation: Situation, node: Node) -> None:
-        """Add a line if the situation helps to explain a failure."""
+    def reach(self, situation: Situation, node: Node | None = None) -> None:
+        """Record that a node, or a client, is in a situation now."""
+        self.reached.add(situation)
+        if node is None:
+            return
         if situation in NOTED:
             server = node.raft.server
             state = f"term {server.current_term}, {describe_log(server.log)}"
             self.note(f"{node} {NOTED[situation]}: {state}")
+        for listener in list(self.listeners):
+            listener(situation, node)
 
     def report(self, nodes: Iterable[Node]) -> str:
         """Return all lines, and then the state and the log of each node."""

@@ -8,10 +8,11 @@ from random import Random
 
 from impl.testing.checks import promptness, recovery
 from impl.testing.checks.promptness import READ, WRITE
-from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import System
 from impl.testing.faults.catalog import reset_links_of
 from impl.testing.faults.injection import HOLD_UP_MESSAGES
+from impl.testing.observation.situations import Situation
+from impl.testing.simulator.clusters import agree
 from impl.testing.simulator.nodes import ServerNode
 
 FAULTS = [
@@ -45,7 +46,7 @@ async def check(system: System, random: Random) -> None:
 
 async def _settle(system: System) -> None:
     await system.traffic.finish()
-    await recovery.agree(system.loop, system.voters())
+    await agree(system.loop, system.voters())
     await recovery.check_quiet(system.loop, system.voters())
 
 
@@ -64,14 +65,14 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
         if node in others and situation in (Situation.SECOND_PIECE, Situation.INSTALLATION):
             lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
 
-    system.situations.listeners.append(note_lagging)
+    system.timeline.listeners.append(note_lagging)
     clients = asyncio.create_task(_use(system, others))
     await asyncio.sleep(random.uniform(0.005, 0.02))
     async with system.injector.during(fault, victim, random) as description:
         problem = await clients
         await asyncio.sleep(lasts_s)
     problem = problem or await _use(system, others)
-    system.situations.listeners.remove(note_lagging)
+    system.timeline.listeners.remove(note_lagging)
     assert lagging or not problem, (
         f"clients notice the fault of another node: {description}, and {problem}"
     )

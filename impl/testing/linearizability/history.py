@@ -24,11 +24,19 @@ from typing import NamedTuple
 
 from impl.store.data.revisions import Event, Position
 from impl.store.server.limits import ServerLimits
-from impl.testing.checks.reference import Change, Outcome, Place, Reference, Version
-from impl.testing.checks.versions import Versions
-from impl.testing.example.situations import Situation, Situations
-from impl.testing.monitors.committed_log import CommittedLog
-from impl.testing.workloads.requests import Error, Operation, Request, Status, shown, status_of
+from impl.testing.linearizability.reference import Change, Outcome, Place, Reference, Version
+from impl.testing.linearizability.requests import (
+    Error,
+    Operation,
+    Request,
+    Status,
+    shown,
+    status_of,
+)
+from impl.testing.linearizability.versions import Versions
+from impl.testing.observation.committed_log import CommittedLog
+from impl.testing.observation.situations import Situation
+from impl.testing.observation.timeline import Timeline
 
 TOLERANCE_MS = 300
 """By how much the cluster's time may differ from true time."""
@@ -53,18 +61,9 @@ class Assignment(NamedTuple):
 class History:
     """All operations of an example."""
 
-    def __init__(
-        self,
-        log: CommittedLog,
-        limits: ServerLimits,
-        situations: Situations,
-        now: Callable[[], float],
-        began_ms: float,
-        slowest_clock_ms: Callable[[], int],
-    ) -> None:
-        """``now`` returns the seconds since the Unix time ``began_ms``."""
-        self._slowest_clock_ms = slowest_clock_ms
-        self.situations, self.now, self._began_ms = situations, now, began_ms
+    def __init__(self, log: CommittedLog, limits: ServerLimits, timeline: Timeline) -> None:
+        self._cluster, self._began_ms = log.cluster, log.cluster.loop.true_ms()
+        self.timeline, self.now = timeline, timeline.now
         self.operations: list[Operation] = []
         self.sessions: set[int] = set()
         """The numbers of the sessions that clients have opened."""
@@ -118,9 +117,13 @@ class History:
             # Meanwhile a clock may have been set back, or a node with a slower one has started.
             operation.clock_ms = min(operation.clock_ms, self._slowest_clock_ms() - took_ms) - 1
             for situation in _situations_of(operation):
-                self.situations.reach(situation)
+                self.timeline.reach(situation)
         elif operation.status is Status.REFUSED or not operation.request.writes:
             del self._open[operation]
+
+    def _slowest_clock_ms(self) -> int:
+        clocks = [node.raft.time for node in self._cluster.nodes if node.task]
+        return min((clock.now_ms() for clock in clocks if clock.is_known), default=0)
 
     def _allow_second_effects(self) -> None:
         """Accept that a client which retries may repeat a write that a restore has undone."""
@@ -263,12 +266,12 @@ class History:
     def _note_changes(self, version: Version, following: Version) -> None:
         """Remember the keys that have changed or expired, for WATCH."""
         if following.skew_ms > version.skew_ms:
-            self.situations.reach(Situation.CLOCK_CORRECTED)
+            self.timeline.reach(Situation.CLOCK_CORRECTED)
         for place in {**version.records, **following.records}:
             if version.live(place) is not following.live(place):
                 self._changed_at[place] = self._at + 1
                 if version.live(place) and not version.live(place, following.time_ms):
-                    self.situations.reach(Situation.KEY_EXPIRED)
+                    self.timeline.reach(Situation.KEY_EXPIRED)
 
     def _fail(self, problem: str, suspects: Collection[Operation] = ()) -> None:
         version = self._versions[self._at]

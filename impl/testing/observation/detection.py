@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 
 from impl.consensus.transport.wire import FetchSnapshot, ForwardApplied, ForwardFailed, PeerMessage
-from impl.testing.example.situations import Situation, Situations
-from impl.testing.monitors.taps import tap_messages
+from impl.testing.observation.situations import Situation
+from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 from spec.events import (
@@ -30,22 +29,22 @@ from spec.state import Term
 class Detector:
     """Reports the situations that the nodes of a cluster get into."""
 
-    def __init__(self, cluster: Operator, situations: Situations) -> None:
-        self._cluster, self._situations = cluster, situations
+    def __init__(self, cluster: Operator, timeline: Timeline) -> None:
+        self._cluster, self._timeline = cluster, timeline
         self._leaders: dict[Term, Node] = {}
         self._requested: set[tuple[Node, FetchSnapshot]] = set()
         cluster.observe(self._on_step)
         cluster.for_each_node(lambda node: node.on_start.append(self._on_start))
+        cluster.for_each_node(lambda node: node.on_send.append(self._on_message))
 
     def _on_start(self, node: Node) -> None:
-        tap_messages(node, partial(self._on_message, node))
         if not last_index(node.raft.server.log):
-            self._situations.reach(Situation.EMPTY_START, node)
+            self._timeline.reach(Situation.EMPTY_START, node)
 
     def _on_step(self, node: Node, step: Step) -> None:
         for effect in step.effects:
             for situation in self._situations_in(node, step, effect):
-                self._situations.reach(situation, node)
+                self._timeline.reach(situation, node)
 
     def _situations_in(self, node: Node, step: Step, effect: Effect) -> Iterator[Situation]:
         match effect:
@@ -78,13 +77,13 @@ class Detector:
         match message:
             case FetchSnapshot():
                 if message.offset:
-                    self._situations.reach(Situation.SECOND_PIECE, node)
+                    self._timeline.reach(Situation.SECOND_PIECE, node)
                 if (node, message) in self._requested:
-                    self._situations.reach(Situation.TRANSFER_RETRY, node)
+                    self._timeline.reach(Situation.TRANSFER_RETRY, node)
                 self._requested.add((node, message))
             case ForwardFailed(unknown=True):
-                self._situations.reach(Situation.FORWARD_UNKNOWN, node)
+                self._timeline.reach(Situation.FORWARD_UNKNOWN, node)
             case ForwardFailed():
-                self._situations.reach(Situation.FORWARD_REFUSED, node)
+                self._timeline.reach(Situation.FORWARD_REFUSED, node)
             case ForwardApplied():
-                self._situations.reach(Situation.FORWARD_LOCATED, node)
+                self._timeline.reach(Situation.FORWARD_LOCATED, node)

@@ -17,8 +17,7 @@ from impl.store.data.database import KEY_BYTES, Database, Record
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import COMMANDS, Refused
 from impl.store.server.limits import ServerLimits
-from impl.testing.workloads.generator import DATABASES
-from impl.testing.workloads.requests import Error, Request, Words, name_of
+from impl.testing.linearizability.requests import DATABASES, Error, Request, Words, name_of
 
 Place = tuple[int, bytes]
 """A database and a key."""

@@ -12,7 +12,7 @@ from impl.consensus.node.requests.writes import commands_in
 from impl.machine import restore_at_once
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
-from impl.testing.checks.recovery import state_of
+from impl.testing.observation.replicas import state_of
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 from spec.events import RestoreStateMachine
@@ -25,7 +25,7 @@ class CommittedLog:
     """All entries that a cluster has committed, including those that its nodes have compacted."""
 
     def __init__(self, cluster: Operator, limits: StoreLimits) -> None:
-        self._cluster, self._limits = cluster, limits
+        self.cluster, self._limits = cluster, limits
         self._restored: dict[Node, Index] = {}
         """The nodes that have loaded a snapshot since they were compared, with its last index."""
         self._checked_snapshot = 0
@@ -53,11 +53,11 @@ class CommittedLog:
         return self._base_index + len(self._entries)
 
     def _on_step(self, node: Node, step: Step) -> None:
-        if node.is_stale or node not in self._cluster.nodes:
+        if node.is_stale or node not in self.cluster.nodes:
             return
         for index in range(self.commit_index + 1, step.after.commit_index + 1):
             if (entry := entry_at(step.after.log, Index(index))) is None:
-                self._cluster.loop.errors.append(f"{node} has compacted an uncommitted entry")
+                self.cluster.loop.errors.append(f"{node} has compacted an uncommitted entry")
                 return
             self._entries.append(entry)
             if isinstance(entry.payload, Command):
@@ -102,7 +102,7 @@ class CommittedLog:
 
     def check_restored_nodes(self) -> None:
         """Check the nodes that have loaded a snapshot, before later writes hide a difference."""
-        for node in self._cluster.nodes:
+        for node in self.cluster.nodes:
             if node.task and node in self._restored and not node.is_stale:
                 if (applied := node.raft.applied_index) < self._restored[node]:
                     continue  # it is still loading
@@ -111,7 +111,7 @@ class CommittedLog:
 
     def check_new_snapshot(self) -> None:
         """Check one snapshot file that is new, since most are replaced before anyone loads them."""
-        for node in self._cluster.nodes:
+        for node in self.cluster.nodes:
             if node.task is None or node.may_fail or node.is_stale:
                 continue
             snapshot = node.raft.server.log.snapshot

@@ -13,9 +13,9 @@ from impl.machine import Result
 from impl.store.data.database import EXPIRY_BYTES, Record
 from impl.store.data.revisions import Event
 from impl.store.data.store import KeyValueStore
-from impl.testing.checks.reference import Place, Version, size_of
-from impl.testing.monitors.committed_log import CommittedLog
-from impl.testing.monitors.taps import tap
+from impl.testing.linearizability.reference import Place, Version, size_of
+from impl.testing.observation.committed_log import CommittedLog
+from impl.testing.observation.taps import tap
 
 
 class Versions(list[Version]):

@@ -10,12 +10,12 @@ import asyncio
 from random import Random
 
 from impl.store.data.revisions import ALL
-from impl.testing.checks import availability, fault_reports
+from impl.testing.checks import fault_reports
 from impl.testing.checks.cluster_time import CLOCK_FAULTS
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.faults import corruption, stale_leader
 from impl.testing.faults.injection import ELECTION_S
 from impl.testing.procedures import members, mistakes, wrong_commands
+from impl.testing.scenarios import availability, corruption, stale_leader
 from impl.testing.simulator.nodes import ServerNode
 from impl.testing.workloads.cache import cut_off_s
 from impl.testing.workloads.traffic import SILENCE_S

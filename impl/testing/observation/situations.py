@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from enum import StrEnum
-
-from impl.testing.simulator.nodes import Node
 
 
 class Situation(StrEnum):
@@ -53,19 +50,3 @@ class Situation(StrEnum):
     NEW_DISK = "node rejoined with an empty disk"
     BACKUP = "backup saved"
     RESTORE = "cluster restored from a backup"
-
-
-class Situations:
-    """The situations that one example has reached."""
-
-    def __init__(self) -> None:
-        self.reached: set[Situation] = set()
-        self.listeners: list[Callable[[Situation, Node], None]] = []
-        """Called whenever a node gets into a situation."""
-
-    def reach(self, situation: Situation, node: Node | None = None) -> None:
-        """Record that a node, or a client, is in a situation now."""
-        self.reached.add(situation)
-        if node is not None:
-            for listener in list(self.listeners):
-                listener(situation, node)
