@@ -59,7 +59,6 @@ class Attempt:
         checker = PropertyChecker(
             self._model,
             transitions,
-            self._conditions.renamings(),
             only=request.only,
             with_facts=request.with_facts,
         )
@@ -136,7 +135,7 @@ class Attempt:
 
     def _check_goals(self) -> None:
         """Check the goals, and keep each result as soon as it is known."""
-        goals = GoalChecker(self._model, self.search, self._conditions.symmetry, self._monitor)
+        goals = GoalChecker(self._model, self.search, self._monitor)
         self._goal_results.clear()
         for result in goals.check(self._goals):
             self._goal_results.append(result)

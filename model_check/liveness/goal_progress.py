@@ -69,7 +69,7 @@ class GoalEvaluator:
             self._poll()
             arguments = [self._arguments(views[begin : begin + AT_ONCE])]
             if sets is not None and isinstance(goal, Eventually):
-                more = Combinations(goal.over[1:], self._numbers, None)
+                more = Combinations(goal.over[1:], self._numbers)
                 arguments += map(
                     list, zip(*more.values(sets[begin : begin + AT_ONCE]), strict=True)
                 )
@@ -77,12 +77,11 @@ class GoalEvaluator:
                 progress += goal.ask(list, map(function, *arguments))
         return found
 
-    def ranks(self, tuples: Words, sets: Words | None = None) -> tuple[list[Any], Words, Words]:
-        """Return the sorted progress values, and the ranks of ``asked`` and ``reached`` by tuple.
+    def ranks(self, views: Words, sets: Words | None = None) -> tuple[list[Any], Words, Words]:
+        """Return the sorted progress values, and the ranks of ``asked`` and ``reached``.
 
-        ``sets`` has a column for each further argument of a liveness property.
+        ``views`` has a row for each tuple, and ``sets`` the other arguments of a liveness property.
         """
-        views = self.views(tuples)
         which, first = distinct(views if sets is None else np.column_stack([views, sets]))
         found = self.values(views[first], None if sets is None else sets[first])
         progress = _ordered(self._goal, [*found[0], *found[1]])

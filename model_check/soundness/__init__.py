@@ -1,7 +1,8 @@
 """Verify what the reductions assume about a model, on everything that a search has found.
 
 ``side_conditions`` attaches the verification to a search. ``symmetry`` verifies that permuting
-processes changes nothing, on the whole ``orbits`` of all values. ``obsolete_messages`` and
+processes changes no step, and ``state_properties`` that it changes no verdict on whole ``orbits``.
+``obsolete_messages`` and
 ``past_facts`` verify that dropping those loses no behaviour; ``skipped_deliveries`` evaluates
 the steps of dropped messages, once for each case that ``read_sets`` distinguishes.
 ``rounds`` verifies that every run can be sorted by

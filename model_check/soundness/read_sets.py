@@ -121,6 +121,10 @@ class ReadSets:
         self._read.clear()
         self._read[LEFT] = self._read[RIGHT] = None
 
+    def fields_read(self, side: int) -> set[int]:
+        """Return the fields of one argument that have been read since ``forget``."""
+        return {field for field in self._read if self._side_of[field] == side}
+
     def pattern(self, value: Any) -> object:
         """Describe a value, with the place of each part that is a record of an argument."""
         if not self._is_recording or type(value).__hash__ is None:

@@ -206,7 +206,7 @@ class Graph(Native):
             constraint = self.model.state_constraint
             rows = np.delete(self.rows_of(states, with_messages=True), FACTS, axis=1)
             which, first = distinct(rows)
-            values = Combinations((AllStates(), AllMessages()), self, None).values(rows[first])
+            values = Combinations((AllStates(), AllMessages()), self).values(rows[first])
             inside = [truth(constraint(*one), constraint, "state_constraint") for one in values]
             assign(self.struct.outside, ~np.array(inside)[which], done)
 

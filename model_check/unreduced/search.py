@@ -135,7 +135,7 @@ class UnreducedSearch(Loop):
         rows = graph.rows_of(np.concatenate([initial, before, after]))
         rows = rows[:, : len(graph.processes) + len(prop.over) - 1]
         which, first = distinct(rows)
-        values = Combinations(prop.over, graph, None).values(rows[first])
+        values = Combinations(prop.over, graph).values(rows[first])
         seen = np.array([images.of(prop.image(one)) for one in values])[which]
         begins, befores, afters = np.split(seen, [len(initial), len(initial) + len(before)])
         nothing = np.full(len(initial), images.of(None))

@@ -454,6 +454,9 @@ def ignore_failures_of(prop, monkeypatch):
             if failure.claim != prop:
                 super().append(failure)
 
+        def __iadd__(self, failures):
+            return super().__iadd__([one for one in failures if one.claim != prop])
+
     def filtered_init(self, *arguments, **more):
         init(self, *arguments, **more)
         self.failures = Filtered()
