@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from model_check.attempts.confirmation import confirmed_in
 from model_check.core.search_loop import Extension, Loop
 from model_check.reporting.limits import LimitReached
 from model_check.reporting.result import Result
 from model_check.reporting.trace import Trace
-from model_check.runs.confirmation import confirmed_in
 
 SHORTENING_STATES, SHORTENING_FACTOR = 1 << 16, 2
 """The budget of ``Shortening``: this many states, or this multiple of the earlier search's."""
+BREADTH_FIRST_STATES = 1 << 21
+"""The first of these if no reduction was refuted."""
 
 
 class Counterexamples:
     """What the attempts of one check have found so far."""
 
-    def __init__(self, first: Result) -> None:
-        """Begin with the result of the first attempt."""
+    def __init__(self) -> None:
         self.best: Result | None = None
         """The result with the best counterexample that is a run of the model without shortcuts."""
         self._unconfirmed: Trace | None = None
         self._suspected: dict[str, None] = {}
-        self.add(first)
 
     def add(self, result: Result) -> None:
         """Keep the counterexample of an attempt, unless an earlier one is better."""
@@ -61,17 +61,15 @@ def _order(result: Result) -> tuple[bool, int]:
 
 
 class Shortening(Extension):
-    """Limits the search for a shorter counterexample without a refuted reduction.
+    """Limits the search for a shorter run. It can be too large to end, and the verdict is known."""
 
-    Such a search can be too large to end, and the verdict is already known.
-    """
-
-    def __init__(self, earlier_states: int, reduction: str) -> None:
-        self._most = max(SHORTENING_STATES, SHORTENING_FACTOR * earlier_states)
-        self._reduction = reduction
+    def __init__(self, earlier_states: int, reduction: str = "") -> None:
+        """``reduction`` is the one that the search must do without, if there is one."""
+        least = SHORTENING_STATES if reduction else BREADTH_FIRST_STATES
+        self._most = max(least, SHORTENING_FACTOR * earlier_states)
+        self._search = f"without the reduction {reduction}" if reduction else "for it"
 
     def before_chunk(self, search: Loop) -> None:
         """Stop the search if it has used up its budget."""
         if search.counters.states >= self._most:
-            without = f"without the reduction {self._reduction}"
-            raise LimitReached(f"the search {without} was given up at {self._most:,} states")
+            raise LimitReached(f"the search {self._search} was given up at {self._most:,} states")

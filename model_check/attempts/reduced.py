@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 from model_check.attempts.request import Request
 from model_check.attempts.verdict import Verdict
 from model_check.core.errors import CheckerFault, ModelError
+from model_check.core.frozen_forms import FreezingTransitions, has_frozen_forms
 from model_check.core.invariants import PropertyChecker
-from model_check.core.reductions import Reductions
+from model_check.core.reductions import FROZEN_FORMS, Reductions, SideConditionFailure
 from model_check.core.search import Search
 from model_check.core.search_loop import Extension
 from model_check.core.state_space import StateSpace
@@ -44,7 +45,9 @@ class Attempt:
         self._monitor = request.monitor
         self._goals = [g for g in request.goals_of(model) if not isinstance(g, Eventually)]
         table = RepeatingSteps(model, with_facts=request.with_facts)
-        self._transitions = Transitions(table, reductions, [goal.permits for goal in self._goals])
+        freezes = request.freezes and reductions.obsolete and has_frozen_forms(model)
+        kind = FreezingTransitions if freezes else Transitions
+        self._transitions = kind(table, reductions, [goal.permits for goal in self._goals])
         self._monitor.watch(self._transitions)
         self._conditions = SideConditions(self._transitions, self._monitor)
         self._worker = CheckingWorker(self._conditions, self._monitor)
@@ -131,11 +134,15 @@ class Attempt:
         if not failures:
             self._is_verified = True
             check_goals()
-        return self._refutation() if failures else Verdict.on_goals(self._goal_results)
+        verdict = Verdict.on_goals(self._goal_results)
+        if verdict.dead_end and self._transitions.frozen and not failures:
+            claim = f"goal {verdict.dead_end.goal.name} needs no step that a frozen form leaves out"
+            return replace(self._refute_frozen_forms(claim), unconfirmed=verdict.trace)
+        return self._refutation() if failures else verdict
 
     def _check_goals(self) -> None:
         """Check the goals, and keep each result as soon as it is known."""
-        goals = GoalChecker(self._model, self.search, self._monitor)
+        goals = GoalChecker(self._model, self.search, self._monitor, self._worker.meanwhile)
         self._goal_results.clear()
         for result in goals.check(self._goals):
             self._goal_results.append(result)
@@ -152,7 +159,10 @@ class Attempt:
         if search.finding and (trace := self._counterexample()):
             return replace(verdict, trace=trace)
         goals = Verdict.on_goals(self._goal_results)
-        if goals.trace and self._is_verified and not self._transitions.failures:
+        is_certain = self._is_verified and not (
+            self._transitions.failures or self._transitions.frozen
+        )
+        if goals.trace and is_certain:
             return replace(goals, result=result, reason=reason)
         return replace(verdict, last=search.last_states(), unconfirmed=goals.trace)
 
@@ -185,7 +195,14 @@ class Attempt:
             return Verdict(result="stopped", reason=str(problem), trace=trace)
         if trace:
             return Verdict(result="violated", trace=trace)
+        if self._transitions.frozen:
+            return self._refute_frozen_forms(f"no frozen form causes a violation of {prop.name}")
         raise CheckerFault(f"the violation of {prop.name} does not replay")
+
+    def _refute_frozen_forms(self, claim: str) -> Verdict:
+        member = next(iter(self._transitions.frozen))
+        self._transitions.failures.append(SideConditionFailure(FROZEN_FORMS, claim, member))
+        return self._refutation()
 
     def _refutation(self) -> Verdict:
         refuted = self._conditions.describe(self._model, self.search.space)

@@ -33,14 +33,16 @@ class Request:
     """The arguments of ``check`` that all its attempts share."""
 
     only: Collection[str]
-    with_facts: bool
-    with_goals: bool
-    shortest: bool
-    workers: int
-    expand: Expand | None
+    with_facts: bool = True
+    with_goals: bool = True
+    shortest: bool = True
+    workers: int = 1
+    expand: Expand | None = None
     monitor: Monitor
     extensions: Sequence[Extension] = ()
     """What each search gets besides the monitor."""
+    freezes: bool = True
+    """Whether a search in the order of rounds may use the model's frozen forms."""
     until_witnessed: bool = False
     """Whether a search may end as soon as it has reached all expected witnesses."""
 

@@ -3,7 +3,7 @@
 * A model with shortcuts is explored again without them if anything was found.
 * If the shortcuts leave the witnesses to the full model, that is explored until it reaches them.
 * A result never rests on a reduction that the model does not allow: if a side condition fails, the
-  model is explored again without that reduction.
+  model is explored again without that reduction. So it is after a dead end with frozen forms.
 * A counterexample found by rank need not be shortest, so the model is explored again breadth first.
 
 A limit or Ctrl-C may end any attempt. A counterexample that is known by then is still the verdict.
@@ -20,7 +20,7 @@ from model_check.attempts.request import Request
 from model_check.attempts.unreduced import check_unreduced
 from model_check.attempts.verdict import merge_goals
 from model_check.core.properties import NO_EXCEPTION
-from model_check.core.reductions import NONE, Reductions
+from model_check.core.reductions import FROZEN_FORMS, NONE, WITHOUT_HINTS, Reductions
 from model_check.model import AnyModel, Eventually
 from model_check.reporting.limits import (
     STOP_ERRORS,
@@ -33,8 +33,6 @@ if TYPE_CHECKING:
 
 AGAIN = "exploring again"
 """The prefix of the progress message that announces another attempt."""
-WITHOUT_HINTS = Reductions(obsolete=False, symmetry=False, rounds=False)
-"""The reductions that assume nothing about a model, and keep every tuple of process states."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +54,9 @@ def check_reduced(plan: Plan, checkpoints: Checkpoints | None) -> Result:
     """Run attempts until a result is final. Only the first one saves checkpoints."""
     monitor = plan.request.monitor
     result, was_by_rank = _attempt(plan, checkpoints)
-    found = Counterexamples(result)
+    found = Counterexamples()
     try:
+        found.add(result)
         while following := _next_plan(plan, result, found.best, was_by_rank=was_by_rank):
             plan = following
             if found.best and not plan.request.shortest:
@@ -94,15 +93,16 @@ def _next_plan(
     if result.result == "interrupted":
         return None
 
+    name = result.refuted[0].failure.reduction if result.refuted else ""
+    request = replace(plan.request, freezes=False) if name == FROZEN_FORMS else plan.request
     misses_witness = result.result == "exhausted" and result.missing_witnesses
     full = plan.model.without_shortcuts()
     if full and (result.trace or result.refuted or misses_witness):
-        why = "without the model's shortcuts, which may have caused what was found"
-        return replace(plan, model=full, by_rank=not best, why=why)
+        why = "for a shortest counterexample" if best else "to confirm what was found"
+        why = f"without the model's shortcuts, {why}"
+        return _shortening(replace(plan, model=full, request=request, why=why), best)
 
     if result.refuted:
-        name = result.refuted[0].failure.reduction
-        request = plan.request
         if best:
             request = replace(request, extensions=[Shortening(best.states, name)])
         return Plan(
@@ -115,8 +115,17 @@ def _next_plan(
         )
 
     if result.trace and was_by_rank:
-        return replace(plan, by_rank=False, why="for a shortest counterexample")
+        return _shortening(replace(plan, why="for a shortest counterexample"), best)
     return None
+
+
+def _shortening(plan: Plan, best: Result | None) -> Plan:
+    """Return a plan that is breadth first and has a budget, if it can only shorten a run."""
+    if not best:
+        return replace(plan, by_rank=True)
+    request = replace(plan.request, extensions=[Shortening(best.states)])
+    why = f"{plan.why}; Ctrl-C shows the counterexample of {best.depth} steps that is known"
+    return replace(plan, request=request, by_rank=False, why=why)
 
 
 def _attempt(plan: Plan, checkpoints: Checkpoints | None) -> tuple[Result, bool]:

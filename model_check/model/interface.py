@@ -61,6 +61,9 @@ class Model(CoreModel[State, Message, Action, Fact]):
     notation: str = ""
     """How to read the output of ``show``, if that is not obvious."""
 
+    _shortcuts_rest_on_properties = True
+    """Whether a check of only some properties must use the model ``without_shortcuts``."""
+
     def __init_subclass__(cls, **arguments: object) -> None:
         """Name a model after its class, unless it or a base class sets a name."""
         super().__init_subclass__(**arguments)

@@ -34,7 +34,7 @@ def trace_to(
     may have interrupted a change to them.
     """
     tuples = [space.renamings_of(number) for number in space.path_to(node)]
-    number_of, last = space.transitions.table.numbering.find, len(tuples) - 1
+    last = len(tuples) - 1
     tried, checked = set[Content](), [prop] if prop else []
     stack: list[Iterator[Stepper]] = [(Stepper(model, s, checked) for s in model.initial_states())]
     taken: list[list[TraceStep]] = []
@@ -45,7 +45,7 @@ def trace_to(
             stack.pop()
             continue
         if not path.violation:
-            if depth > last or tuple(map(number_of, path.states)) not in tuples[depth]:
+            if depth > last or tuples[depth].isdisjoint(space.stored_forms(path.states)):
                 continue
             _saturate(path, prop)
         taken[depth:], path.steps = [path.steps], []

@@ -22,7 +22,7 @@ import numpy as np
 from model_check.core.arrays import Words, distinct
 from model_check.core.properties import NO_EXCEPTION, AnyStep, Property
 from model_check.core.reductions import SideConditionFailure
-from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
+from model_check.core.transitions import NONE, OBSOLETE, STOPPED, Transitions
 from model_check.soundness.read_sets import LEFT, RIGHT, Group, Pairs, ReadSets
 from model_check.soundness.skipped_deliveries import SkippedDeliveries
 
@@ -58,7 +58,9 @@ class MessageCheck:
     def failures(self, generators: Sequence[int]) -> Iterator[SideConditionFailure]:
         """Yield every violated condition. All renamings are products of the ``generators``."""
         messages: list[int] = []
-        while new := self._messages()[len(messages) :]:  # a representative may never be sent
+        while new := self._transitions.messages()[
+            len(messages) :
+        ]:  # a representative may never be sent
             messages += new
             for p in range(len(self._transitions.processes)):
                 self._verify_deliveries(p, new)
@@ -67,9 +69,6 @@ class MessageCheck:
         yield from self._verify_representatives(messages)
         yield from self._verify_renamings(generators)
         yield from self._verify_steps()
-
-    def _messages(self) -> list[int]:
-        return [t for t, token in enumerate(self._transitions.tokens) if len(token) == MESSAGE_SIZE]
 
     # --- Deliveries -------------------------------------------------------------------------------
 

@@ -61,6 +61,8 @@ class FactCheck:
         yield from failures("a fact that is past stays past", lost)
         violated = self._fact_conflicts(self.properties, False, facts, past)
         yield from failures("no recorded fact violates a property with a past one", violated)
+        for member, form in transitions.frozen.items():  # the search has asked only the form
+            past[member] |= past[form]
         violated = self._state_conflicts(self.properties, False, facts, past)
         yield from failures("no state violates a property with a past fact", violated)
         for witness in (prop for prop in self.properties if isinstance(prop, Witness)):

@@ -57,7 +57,7 @@ class RoundCheck:
     def _verify_representatives(self) -> Iterator[SideConditionFailure]:
         questions = self._transitions.answers()
         new, self._questions = questions[self._questions :], len(questions)
-        states, tokens, kept = new[(new[:, 0] != LATER) & (new[:, 2] != NONE)].T
+        states, tokens, kept = new[(new[:, 0] != LATER) & (new[:, 1:] != NONE).all(axis=1)].T
         of_state, of_token = self._rounds()
         now = of_state[states]
         differs = np.maximum(now, of_token[tokens]) != np.maximum(now, of_token[kept])
@@ -65,17 +65,17 @@ class RoundCheck:
             yield SideConditionFailure("rounds", MERGED, int(states[i]), int(tokens[i]))
 
     def expiry_failures(
-        self, kept: Callable[[Words, int], Words]
+        self, kept: Callable[[Words, int], Words], expired_forms: dict[int, int]
     ) -> Iterator[SideConditionFailure]:
-        """Compare each message that has expired with its expired form, in all later rounds.
+        """Compare these messages, and all that have expired, with their forms in later rounds.
 
         ``kept`` returns the representative of a message in some states; ``NONE`` is obsolete.
         """
         transitions = self._transitions
         of_state, of_token = self._rounds()
         owner = np.array([-1 if state is STOPPED else p for p, state in transitions.states])
-        questions = transitions.answers()
-        for _, token, expired in questions[questions[:, 0] == LATER].tolist():
+        asked = transitions.answers()
+        for token, expired in [*asked[asked[:, 0] == LATER, 1:].tolist(), *expired_forms.items()]:
             states = np.flatnonzero(owner == transitions.tokens[token][1])
             is_later = of_state[states] > of_token[token]
             differs = is_later & (kept(states, token) != kept(states, expired))

@@ -1,7 +1,8 @@
 """Verify the properties of states and facts on the arguments that a search has skipped.
 
-These are all renamings of the arguments that it has reached. The view of a state is made of the
-fields that the predicates are seen to read, so that most states need no evaluation of their own.
+These are all renamings of the arguments that it has reached, with each member in the place of a
+frozen form. The view of a state is made of the fields that the predicates are seen to read, so that
+most states need no evaluation of their own.
 """
 
 from __future__ import annotations
@@ -14,8 +15,9 @@ import numpy as np
 
 from model_check.core.arrays import Words, distinct
 from model_check.core.invariants import PropertyChecker
-from model_check.core.quantifiers import Combinations
-from model_check.core.reductions import SideConditionFailure
+from model_check.core.properties import Witness
+from model_check.core.quantifiers import HOLDS, Combinations
+from model_check.core.reductions import FROZEN_FORMS, SideConditionFailure
 from model_check.core.transitions import Transitions
 from model_check.soundness.orbits import OrbitCheck
 from model_check.soundness.read_sets import LEFT, ReadSets
@@ -47,34 +49,84 @@ class StatePropertyCheck:
             values_in = cache(lambda field: np.array([s.fields.get(field, -1) for s in states]))
             for group, tallies in checker.groups:
                 for one in filter(None, [group, group.relation]):
-                    if mismatch := self._settled_mismatch(one, read_sets, values_in):
+                    if mismatch := self._settled_mismatch(one, one is group, read_sets, values_in):
                         failure, question, row = mismatch
                         state = int(row[one.state_columns[-1]]) if one.state_columns else 0
                         yield failure(tallies[question].property.name, state)
 
     def _settled_mismatch(
-        self, combinations: Combinations, read_sets: ReadSets, values_in: Callable[[int], Words]
+        self,
+        combinations: Combinations,
+        is_whole: bool,
+        read_sets: ReadSets,
+        values_in: Callable[[int], Words],
     ) -> Mismatch | None:
         """Compare the verdicts with ever finer views, until the predicates read nothing new."""
+        if not len(combinations.reached):
+            return None
+        is_frozen = self._frozen_arguments(combinations, is_whole)
         fields = {LEFT}
         while True:
             views, _ = distinct(np.column_stack([*map(values_in, fields)]))
             read_sets.forget()
-            mismatch = self._mismatch(combinations, views)
+            mismatch = self._mismatch(combinations, is_frozen, views)
             if (read := read_sets.fields_read(LEFT)) <= fields:
                 return mismatch
             fields |= read
 
-    def _mismatch(self, combinations: Combinations, views: Words) -> Mismatch | None:
-        if not len(combinations.reached):
-            return None
+    def _frozen_arguments(self, combinations: Combinations, is_whole: bool) -> Words:
+        """Return [reached combination, state in it] -> whether it stands for its members.
+
+        ``is_whole`` is false for a relation, which is only a part of a property. If a property is
+        about states alone, those of the highest round were also checked before they were frozen.
+        But a witness must not rest on their forms.
+        """
+        transitions, (rows, verdicts) = self._transitions, combinations.reached.all()
+        states = rows[:, combinations.state_columns]
+        is_frozen: Words = np.isin(states, [*transitions.members])
+        if is_whole and is_frozen.any() and states.shape == rows.shape:
+            rounds = np.array(transitions.state_orbits.rounds)[states]
+            is_witness = [isinstance(question, Witness) for question in combinations.questions]
+            reaches = (verdicts[:, is_witness] == HOLDS).any(axis=1, keepdims=True)
+            is_frozen &= (rounds < rounds.max(axis=1, keepdims=True)) | reaches
+        return is_frozen
+
+    def _mismatch(
+        self, combinations: Combinations, is_frozen: Words, views: Words
+    ) -> Mismatch | None:
         check = OrbitCheck(self._transitions, combinations, views)
-        rows, expected = combinations.reached.all()
-        rows, columns = rows.copy(), combinations.state_columns
-        rows[:, columns] = check.stand_in[rows[:, columns]]
-        _, first = distinct(np.column_stack([rows, expected]))
-        rows, expected = rows[first], expected[first]
+        rows, expected = self._skipped(combinations, is_frozen, check.stand_in)
         on_copies = Combinations(combinations.over, self)
         on_copies.questions = combinations.questions
-        check.values(on_copies.verdicts_on, rows)
-        return (asymmetry, *check.mismatch) if check.mismatch else None
+        differs = check.values(on_copies.verdicts_on, rows) != expected
+        if check.mismatch:
+            return asymmetry, *check.mismatch
+        return next(((_changed, j, rows[i]) for i, j in np.argwhere(differs)[:1].tolist()), None)
+
+    def _skipped(
+        self, combinations: Combinations, is_frozen: Words, stand_in: Words
+    ) -> list[Words]:
+        """Return the distinct stand-ins of all combinations of members, and their verdicts."""
+        choices = [[state] for state in stand_in.tolist()]
+        for form, members in self._transitions.members.items():
+            choices[form] = [*{*stand_in[[form, *members]].tolist()}]
+        sizes = np.array([*map(len, choices)])
+        first_choice, flat = sizes.cumsum() - sizes, np.concatenate(choices)
+
+        rows, verdicts = combinations.reached.all()
+        table, columns = np.column_stack([rows, verdicts, is_frozen]), combinations.state_columns
+        table[:, columns] = np.where(is_frozen, rows[:, columns], stand_in[rows[:, columns]])
+        for column, flag in zip(columns, range(-len(columns), 0), strict=True):
+            table = table[distinct(table)[1]]
+            counts = np.where(table[:, flag], sizes[table[:, column]], 1)
+            nth = np.arange(counts.sum()) - (counts.cumsum() - counts).repeat(counts)
+            table = table.repeat(counts, axis=0)
+            chosen = flat[first_choice[table[:, column]] + nth]
+            table[:, column], table[:, flag] = np.where(table[:, flag], chosen, table[:, column]), 0
+        width = rows.shape[1]
+        return np.hsplit(table[distinct(table)[1]], [width, width + verdicts.shape[1]])[:2]
+
+
+def _changed(name: str, state: int) -> SideConditionFailure:
+    claim = f"property {name} is the same for a state and its frozen form"
+    return SideConditionFailure(FROZEN_FORMS, claim, state, suspect=name)

@@ -14,6 +14,7 @@ from spec.events import ElectionTimeout, Event, Receive
 from spec.extensions.check_quorum import forget_leader, reset_answers
 from spec.extensions.pre_vote import has_pre_vote_quorum
 from spec.extensions.reads import can_confirm
+from spec.log import last_index
 from spec.membership import is_outside
 from spec.messages import (
     AppendEntries,
@@ -32,7 +33,7 @@ from spec.messages import (
 )
 from spec.properties.history_variables import Applied, Committed, Elected, Fact
 from spec.quorum import members
-from spec.state import Candidate, Follower, Index, Leader, Server, ServerId, Term
+from spec.state import Candidate, Follower, Index, IndexOf, Leader, Server, ServerId, Term
 
 
 def is_obsolete(
@@ -145,6 +146,20 @@ def term_after(message: Message) -> Term:
     That is the message's term (§5.1), but ``TimeoutNow`` also starts an election (D3.10).
     """
     return Term(message.term + 1) if isinstance(message, TimeoutNow) else message.term
+
+
+def frozen_form(server: Server) -> Server:
+    """Return the server without what it forgets when it enters a later term (§5.1).
+
+    A leader remains one, since it starts no election. Its tables are as after its election.
+    """
+    match server.role:
+        case Leader(next_index=others) as leader:
+            after_log = IndexOf.of(dict.fromkeys(others, Index(last_index(server.log) + 1)))
+            nothing = IndexOf.of(dict.fromkeys(others, Index(0)))
+            return replace(server, role=replace(leader, next_index=after_log, match_index=nothing))
+        case _:
+            return replace(server, voted_for=None, role=Follower())
 
 
 def is_past(server: Server, fact: Fact) -> bool:

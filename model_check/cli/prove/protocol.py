@@ -34,7 +34,7 @@ from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets intersect", quorums.obligations),
     "reductions": (
-        "dropping and merging messages, and sorting steps by round, are sound",
+        "dropping and merging messages, sorting steps by round, and frozen forms are sound",
         lambda: chain(reductions.obligations(), rounds.obligations()),
     ),
 }

@@ -7,6 +7,7 @@ import shlex
 import sys
 from textwrap import fill
 
+from model_check.attempts.retries import AGAIN
 from model_check.cli.raft.models import model_arguments, mutant_of
 from model_check.cli.selection import OnProgress
 from model_check.raft.bounds.setup import Setup
@@ -15,8 +16,10 @@ from model_check.raft.bounds.sizes import (
     MEASURED,
     estimated_states,
     feasible_bounds,
+    measured,
 )
 from model_check.raft.model.property_tiers import TIERS
+from model_check.raft.model.raft_model import RaftModel
 from model_check.reporting.limits import Progress
 from model_check.reporting.memory import available_bytes
 from model_check.reporting.result import Result
@@ -82,29 +85,33 @@ def warn_of_size(setup: Setup) -> bool:
     most_states = min(MANY_STATES, available // BYTES_PER_STATE)
     if states <= most_states:
         return False
-    rounded = int(float(f"{states:.1g}"))
-    warning = (
-        f"these bounds may need {rounded:,} states and {rounded * BYTES_PER_STATE / 2**30:,.1f} "
-        f"GiB, or far more (an estimate); {available / 2**30:,.1f} GiB are available."
-    )
+    size, memory = measured(setup), f"{states * BYTES_PER_STATE / 2**30:,.0f} GiB"
+    needs = f"need {size}, and {memory}"
+    if not size:
+        needs = f"may need {int(float(f'{states:.1g}')):,} states and {memory}, or far more"
+    warning = f"these bounds {needs}; {available / 2**30:,.1f} GiB are available."
     _warn(warning, setup, most_states)
     return True
 
 
-def with_size_warning(setup: Setup, report: OnProgress) -> OnProgress:
+def with_size_warning(model: RaftModel, report: OnProgress) -> OnProgress:
     """Warn of the size now, or else when the search has outgrown its estimate.
 
-    The estimate knows nothing of extensions. Return ``report``, made to watch for that.
+    The estimate knows nothing of extensions. Return ``report``, made to watch for that, and to
+    show how much of a measured search is done.
     """
-    has_warned = warn_of_size(setup)
+    setup = model.setup
+    has_warned, size = warn_of_size(setup), None if model.bug else measured(setup)
 
     def watch(progress: Progress) -> None:
-        nonlocal has_warned
+        nonlocal has_warned, size
         if progress.states > MANY_STATES and not has_warned:
             has_warned = True
             print(file=sys.stderr)  # below the progress line
             passed = f"the search has passed {MANY_STATES:,} states, and may not end soon."
             _warn(passed, setup, MANY_STATES)
+        size = None if progress.doing.startswith(AGAIN) else size
+        progress.expected_states = size.states if size else 0
         report(progress)
 
     return watch
@@ -116,10 +123,15 @@ def _warn(warning: str, setup: Setup, most_states: int) -> None:
 
 
 def _smaller_bounds(setup: Setup, most_states: int) -> str:
-    """List the nearest bounds that are known to need at most so many states."""
-    lines = [
-        f"  {bounds}   about {MEASURED[bounds]:,} states"
-        for bounds in feasible_bounds(setup, most_states)
-    ]
-    caption = "Smaller bounds that end soon, without extensions (more in docs/results/features.md):"
-    return "\n".join([caption, *lines]) if lines else ""
+    """List the nearest bounds that are known to need at most so many states, and what else ends."""
+    nearest = feasible_bounds(setup, most_states)
+    lines = [f"  {bounds}   {MEASURED[bounds]}" for bounds in nearest]
+    if lines:
+        lines.insert(0, "The nearest bounds that end soon, without extensions:")
+    if setup.servers > max(bounds.servers for bounds in MEASURED):
+        walks = command("simulate", "--servers", str(setup.servers), "--terms", str(setup.terms))
+        caption = (
+            f"For {setup.servers} servers, take random walks, or prove the rules for any size:"
+        )
+        lines = [caption, walks, command("prove"), *lines]
+    return "\n".join(lines)

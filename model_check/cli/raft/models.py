@@ -80,7 +80,7 @@ def raft_model(
         rules,
         _refinement(setup) if options.refinement else (),
         early_timeouts=early_timeouts and mutant is None,
-        stale_requests=early_timeouts and mutant is None,
+        stale_requests=early_timeouts,
         bug=bug,
     )
 

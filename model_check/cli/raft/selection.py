@@ -24,7 +24,7 @@ from model_check.diagnostics.usage import UsageError
 from model_check.raft.edits import changed_rules
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
 from model_check.raft.model.property_tiers import TIERS, is_switched_off
-from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.raft_model import STALE_REQUESTS, RaftModel
 from model_check.raft.model.value_formatting import LEGEND
 from model_check.reporting.result import Result
 from model_check.runs.stepper import Stepper
@@ -54,8 +54,8 @@ def for_search(options: argparse.Namespace) -> Selection:
         edits=changed_rules(),
     )
     only = selected(options, raft) or only
-    if only:
-        raft = raft.without_shortcuts() or raft  # their side conditions may go unchecked
+    if only and raft._shortcuts_rest_on_properties:
+        raft = raft.without_shortcuts() or raft
     return RaftSelection(raft, only, scenario, flags)
 
 
@@ -90,11 +90,12 @@ class RaftSelection(Selection):
         if not options.details:
             bounds = f"servers {setup.servers}, terms (elections in a row) {setup.terms}"
             bounds += f", entries in a log {setup.log_length}"
-            sentences = (bounds, *map(_without_what_it_hides, sentences[3:]))
+            shown = (one for one in sentences[3:] if one != STALE_REQUESTS)
+            sentences = (bounds, *map(_without_what_it_hides, shown))
         return [self.model.name, *sentences, f"faults: {NETWORK}; {CRASHES}"]
 
     def watching(self, on_progress: OnProgress) -> OnProgress:
-        return with_size_warning(self.model.setup, on_progress)
+        return with_size_warning(self.model, on_progress)
 
     def groups(self, result: Result) -> Mapping[str, Sequence[Tally]]:
         """Group the properties by tier. Omit those that hold for a disabled extension."""

@@ -25,15 +25,30 @@ class Bounds(NamedTuple):
         return all(own <= theirs for own, theirs in zip(self, other, strict=True))
 
 
+class Size(NamedTuple):
+    """What a search has needed."""
+
+    states: int
+    cpu_seconds: int
+
+    def __str__(self) -> str:
+        """Format the states, and a rough time."""
+        seconds = self.cpu_seconds
+        time = (
+            f"{round(seconds / 60)} min" if seconds >= 100 else f"{round(seconds, -1) or seconds} s"
+        )
+        return f"{self.states:,} states, about {time} of CPU time"
+
+
 MEASURED_RUNS = Path(__file__).with_name("measured_runs.json")
 """What ``python -m benchmarks.checker.features --write`` has recorded."""
 MEASURED = {
-    Bounds(**run["bounds"]): int(run["states"])
+    Bounds(**run["bounds"]): Size(run["states"], run["cpu_seconds"])
     for flags, run in json.loads(MEASURED_RUNS.read_text(encoding="utf-8")).items()
     if "--with" not in flags and "--profile" not in flags
 }
-"""The states of Figure 2 with all reductions."""
-GROWTH = Bounds(servers=10, terms=3, log_length=10)
+"""The searches of Figure 2 with all reductions."""
+GROWTH = Bounds(servers=6, terms=3, log_length=7)
 """Just under the least factor by which one more of each multiplies the measured states."""
 BYTES_PER_STATE = 500
 """The peak memory of the larger measured runs, divided by their states."""
@@ -41,14 +56,22 @@ MOST_STATES = 10**10
 """No estimate is higher: extrapolating further would mean nothing."""
 
 
+def measured(setup: Setup) -> Size | None:
+    """Return the size of this search, if it is of Figure 2 and has been measured."""
+    bounds = Bounds(setup.servers, setup.terms, setup.log_length)
+    return MEASURED.get(bounds) if setup == Setup(**bounds._asdict()) else None
+
+
 def estimated_states(setup: Setup) -> int:
     """Extrapolate a low estimate from the measured bounds within these; 0 if there are none."""
     wanted = Bounds(len(setup.first_members), setup.terms, setup.free_slots)
+    within = [known for known in MEASURED if known.is_within(wanted)]
     estimates = [0]
-    for known, states in MEASURED.items():
-        if known.is_within(wanted):
+    for known in [wanted] if wanted in MEASURED else within:
+        if known.servers == max(within).servers:  # fewer servers may have other reductions
             steps = zip(GROWTH, known, wanted, strict=True)
-            estimates.append(states * prod(factor ** (high - low) for factor, low, high in steps))
+            growth = prod(factor ** (high - low) for factor, low, high in steps)
+            estimates.append(MEASURED[known].states * growth)
     return min(max(estimates), MOST_STATES)
 
 
@@ -57,8 +80,8 @@ def feasible_bounds(setup: Setup, most_states: int) -> list[Bounds]:
     wanted = Bounds(setup.servers, setup.terms, setup.log_length)
     fitting = {
         known
-        for known, states in MEASURED.items()
-        if known.is_within(wanted) and known != wanted and states <= most_states
+        for known, size in MEASURED.items()
+        if known.is_within(wanted) and known != wanted and size.states <= most_states
     }
     largest = [one for one in fitting if not any(map(one.is_within, fitting - {one}))]
     return sorted(largest, reverse=True)

@@ -1,7 +1,8 @@
-"""Prove the steps by which every run can be sorted by round (docs/internals/reductions.md).
+"""Prove the steps by which every run can be sorted by round, and stored with frozen forms.
 
-The proof assumes only the side conditions that ``soundness.rounds`` verifies, and that a message
+The proof assumes only the side conditions that ``soundness`` verifies, and that a message
 and its representative have the same effect. An input is a message, or an action.
+docs/internals/reductions.md has the theorems.
 """
 
 from __future__ import annotations
@@ -72,8 +73,53 @@ STATEMENTS: dict[str, tuple[list[Any], Any]] = {
 }
 
 
+# --- Frozen forms ---------------------------------------------------------------------------------
+
+frozen = z3.Function("frozen_form", State, State)
+is_action = z3.Function("is_action", Message, z3.BoolSort())
+is_later = z3.Or(is_action(m), round_in(m) > round_of(s))
+"""The inputs that a frozen form gets, and for which its steps are compared."""
+either_rises = z3.Or(reached > round_of(s), round_of(step(frozen(s), m)) > round_of(s))
+steps_alike = z3.And(
+    step(frozen(s), m) == step(s, m),
+    z3.ForAll([n], emits(frozen(s), m, n) == emits(s, m, n)),
+)
+thaws = z3.Implies(z3.And(is_later, either_rises), steps_alike)
+keeps_alike = z3.Implies(round_in(m) > round_of(s), rep(frozen(s), m) == rep(s, m))
+changes_by_input = z3.Implies(step(s, m) != s, z3.Or(is_action(m), acts_on(s, m)))
+FROZEN_CONDITIONS = [
+    ("5, round", always([s], round_of(frozen(s)) == round_of(s), frozen(s))),
+    ("5, final", always([s], frozen(frozen(s)) == frozen(s), frozen(s))),
+    ("6", always([s, m], thaws, step(s, m), frozen(s))),
+    ("7", always([s, m], keeps_alike, rep(frozen(s), m))),
+    ("inputs", always([s, m], changes_by_input, step(s, m))),
+]
+
+is_behind = round_of(s) < highest
+is_stored = z3.Or(t == s, t == frozen(s))
+"""The search has stored ``t`` for a process that is in the state ``s``."""
+alike = z3.And(step(t, m) == step(s, m), emits(t, m, n) == emits(s, m, n))
+FROZEN_STATEMENTS: dict[str, tuple[list[Any], Any]] = {
+    "freezing_keeps_who_is_behind": ([is_stored], round_of(t) == round_of(s)),
+    "freezing_again_changes_nothing": ([is_stored], frozen(t) == frozen(s)),
+    "a_frozen_form_catches_up_like_its_state": ([is_stored, is_behind, reached >= highest], alike),
+    "a_state_catches_up_like_its_frozen_form": (
+        [is_stored, is_behind, round_of(step(t, m)) >= highest],
+        alike,
+    ),
+    "what_a_frozen_form_keeps_has_the_effect_on_its_state": (
+        [is_stored, is_behind, round_in(m) >= highest],
+        same_effect(s, m, rep(t, m)),
+    ),
+}
+
+
 def obligations() -> Iterator[Obligation]:
-    """Yield an obligation for each of the ``STATEMENTS`` about the order of rounds."""
-    for name, (premises, conclusion) in STATEMENTS.items():
-        hypotheses = [*SIDE_CONDITIONS, *(("premise", premise) for premise in premises)]
-        yield Obligation("reductions", name, "(any protocol)", hypotheses, z3.Not(conclusion))
+    """Yield an obligation for each statement about the order of rounds and about frozen forms."""
+    for statements, conditions in (
+        (STATEMENTS, SIDE_CONDITIONS),
+        (FROZEN_STATEMENTS, SIDE_CONDITIONS + FROZEN_CONDITIONS),
+    ):
+        for name, (premises, conclusion) in statements.items():
+            hypotheses = [*conditions, *(("premise", premise) for premise in premises)]
+            yield Obligation("reductions", name, "(any protocol)", hypotheses, z3.Not(conclusion))

@@ -110,9 +110,9 @@ LARGE = (
     Rung("a deposed leader reads", bounds(3, 2, 2, "--with reads"), Need.OPTIONAL),
     Rung("two leaders of five", bounds(5, 2, 1), Need.OPTIONAL),
     Rung("a change is undone", bounds(3, 2, 3, "--with single-server"), Need.OPTIONAL),
-    Rung("three leaders of four", bounds(4, 3, 1), Need.OPTIONAL),
-    Rung("conflicting logs of four", bounds(4, 2, 2), Need.OPTIONAL),
     Rung("Figure 8 with two entries", bounds(3, 4, 2), Need.OPTIONAL),
+    Rung("three leaders of five", bounds(5, 3, 1), Need.OPTIONAL),
+    Rung("three leaders of four", bounds(4, 3, 2), Need.OPTIONAL),
 )
 """The other rungs, the quickest first.
 

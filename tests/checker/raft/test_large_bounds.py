@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from impl.store.config.memory_budget import available_memory
@@ -14,10 +16,12 @@ from model_check.reporting import memory
 def test_large_bounds_get_a_warning_and_stop_before_memory_runs_out(monkeypatch, capsys):
     monkeypatch.setattr("model_check.cli.raft.advice.available_bytes", lambda: 8 << 30)
     monkeypatch.setattr("model_check.reporting.limits.available_bytes", lambda: 1 << 20)
-    assert main(["--servers", "5", "--terms", "3", "--max-states", "5000"]) == 3
+    assert main(["--servers", "5", "--terms", "4", "--max-states", "5000"]) == 3
     out, error = capsys.readouterr()
     assert "WARNING: these bounds may need" in error
-    assert "--servers 5 --terms 2 --log-length 1" in error
+    assert re.match(
+        r"  --servers 5 --terms 3 --log-length 1 .* about \d+ (s|min)", error.splitlines()[2]
+    )
     assert "before the machine runs out of memory" in out.splitlines()[-1]
     assert main(["--servers", "3", "--terms", "3"]) == 3
     assert "WARNING" not in capsys.readouterr().err
@@ -32,9 +36,26 @@ def test_a_search_that_outgrows_its_estimate_names_smaller_bounds_once(monkeypat
     assert "--servers 5 --terms 1 --log-length 1" in error
 
 
-def test_the_estimates_agree_with_the_measured_runs():
-    for bounds, states in MEASURED.items():
-        assert estimated_states(parse_setup(str(bounds))) == pytest.approx(states, rel=0.2)
+def test_seven_servers_are_referred_to_random_walks_and_the_proof(capsys):
+    assert main(["--servers", "7", "--terms", "3", "--max-seconds", "0.01", "--quiet"]) == 3
+    error = capsys.readouterr().err
+    assert "model_check simulate --servers 7 --terms 3\n  python -m model_check prove" in error
+
+
+def test_the_progress_line_shows_how_much_of_a_measured_search_is_done(monkeypatch, capsys):
+    monkeypatch.setattr("model_check.cli.report.PLAIN_INTERVAL_S", 0)
+    assert main(["--terms", "2", "--max-states", "9000"]) == 3
+    shares = [*map(int, re.findall(r"\((\d+)% explored\)", capsys.readouterr().err))]
+    assert shares[0] == 0 < shares[-1] < 9000 / MEASURED[3, 2, 2].states * 100
+    assert main(["--terms", "2", "--max-states", "100", "--with", "snapshot"]) == 3
+    assert "% explored" not in capsys.readouterr().err
+
+
+def test_the_estimates_stay_below_the_measured_runs(monkeypatch):
+    for bounds, size in [*MEASURED.items()]:
+        with monkeypatch.context() as patch:
+            patch.delitem(MEASURED, bounds)
+            assert estimated_states(parse_setup(str(bounds))) <= size.states
 
 
 @pytest.mark.parametrize(("limit", "available"), [("max", 8192), ("5000", 1300)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyState, Limits, Model, Outcome, Property, Witness, check
+from model_check.cli.command_line import main
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
@@ -75,9 +76,9 @@ def test_stale_requests_only_add_to_the_servers_that_are_reached(monkeypatch):
 
     def reached(model):
         search = searched(model, by_rank=True, only=["log_matching"])
-        space, values = search.space, search.table.values
+        space, states_of = search.space, search.transitions.states_of
         numbers = (one for n in range(len(space.tuples)) for one in space.renamings_of(n))
-        return {tuple(values[n] for n in one) for one in numbers}
+        return {tuple(states_of(one)) for one in numbers}
 
     model = raft("--servers 3 --terms 3 --log-length 1")
     assert reached(model) > reached(model.without_shortcuts())
@@ -89,3 +90,72 @@ def test_a_counterexample_has_no_stale_request_that_nobody_sent():
     assert result.result == "violated"
     assert result.trace.length == check(model.without_shortcuts()).trace.length
     assert result.trace.model.without_shortcuts() is None
+
+
+class Courier(Model):
+    """Process 0 counts its steps "a" and "b", and reports the counts after each.
+
+    The shortcut also sends the report that the other order of these steps would have sent.
+    """
+
+    processes = (0, 1)
+
+    def __init__(self, *, has_shortcut=True):
+        self.has_shortcut = has_shortcut
+
+    def initial_states(self):
+        return [((), 0)]
+
+    def actions(self, process, state):
+        if process:
+            return range(1, 500) if state == 0 and not self.has_shortcut else []
+        return ["a", "b"][: 1 if self.has_shortcut and not state else 2][len(state) == 2 :]
+
+    def act(self, process, state, action):
+        if process:
+            return Outcome(state=action)
+        after = tuple(sorted({*state, action}))
+        reports = [after, ("b",)] if self.has_shortcut and "b" in after else [after]
+        return Outcome(state=after, sends=tuple((1, report) for report in reports))
+
+    def deliver(self, process, state, source, message):
+        return Outcome(state=-1 if message == ("b",) else state)
+
+    def without_shortcuts(self):
+        return Courier(has_shortcut=False) if self.has_shortcut else None
+
+    def properties(self):
+        return [Property(name="a_is_first", over=(AnyState(),), predicate=lambda s: s != -1)]
+
+
+def test_a_run_that_needs_another_order_is_confirmed_although_the_full_search_is_too_large():
+    result = check(Courier(), limits=Limits(states=100))
+    assert result.result == "violated"
+    assert [step.what for step in result.trace.steps] == ["b", ("b",)]
+
+
+@pytest.mark.slow
+def test_earlier_requests_leave_one_state_for_each_tuple_of_one_term():
+    search = searched(raft("--servers 4 --terms 1"), by_rank=True, only=["log_matching"])
+    assert search.space.counters.states < 1.1 * len(search.space.tuples)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["B01", "B31"])
+def test_five_servers_show_the_harm_of_a_forgotten_vote_and_of_figure_8(name):
+    mutant = find(name).at_its_harm()
+    model = raft(f"{mutant.explore} --servers 5", rules=load(mutant))
+    result = check(model, only=mutant.only, shortest=False, workers=2)
+    assert result.trace.violation.property.name == mutant.noticed_by
+    assert result.trace.model.without_shortcuts() is None
+
+
+def test_a_check_of_one_property_keeps_the_stale_requests():
+    result = check(raft("--servers 4 --terms 1 --log-length 0"), only=["election_safety"])
+    assert result.model.without_shortcuts()
+
+
+@pytest.mark.parametrize("details", [[], ["--details"]])
+def test_the_header_explains_stale_requests_only_in_the_details(details, capsys):
+    assert main(["--servers", "4", "--terms", "1", "--log-length", "0", *details]) == 0
+    assert ("stale requests" in capsys.readouterr().out) == bool(details)

@@ -91,9 +91,9 @@ def reached(flags, reductions):
     search = searched(
         RaftModel(parse_setup(flags)), reductions, by_rank=True, only=["log_matching"]
     )
-    space, values = search.space, search.table.values
+    space, states_of = search.space, search.transitions.states_of
     numbers = (one for number in range(len(space.tuples)) for one in space.renamings_of(number))
-    return {tuple(values[n] for n in one) for one in numbers}, space.counters.transitions
+    return {tuple(states_of(one)) for one in numbers}, space.counters.transitions
 
 
 @pytest.mark.parametrize(
