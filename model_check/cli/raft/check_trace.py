@@ -25,7 +25,7 @@ Write one line of JSON after each step that changes a node, with the fields that
   entries   replace the log from index "from" on; each is [term, contents], or only a term
   snapshot  [index, term] of the last entry that it covers
   vote      for --rules: whom it has voted for in its term; null or -1 for none
-  applied   for --rules, in place of "commit": the last index that it has applied
+  applied   in place of "commit": the last index that it has applied
 
 Only the order of each node's own lines matters. The source repository has more, in
 docs/raft/your-raft.md.

@@ -48,7 +48,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
 FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(Change))
 FIELDS_OF_RULES = frozenset({"vote", "applied"})
-"""Only ``--rules`` reads these: a trace of release 0.6 may use the names for anything."""
+"""A trace of release 0.6 may use these names for anything, so only ``--rules`` validates them."""
 
 
 class Line(NamedTuple):
@@ -70,6 +70,7 @@ class Reader:
         self.cut_short: list[str] = []
         self.known_fields = FIELDS if rules else FIELDS - FIELDS_OF_RULES
         self.given_fields: set[str] = set()
+        self.read_fields: set[str] = set()
 
     def changes(self, sources: Iterable[Source]) -> Iterator[tuple[Line, Change]]:
         """Yield each line with its fields. Raises ``UnreadableTrace``."""
@@ -115,11 +116,17 @@ class Reader:
                 continue
             self.lines += 1
             self.given_fields.update(fields)
-            yield (
-                line,
-                _change_of(line, {k: v for k, v in fields.items() if k in self.known_fields}),
-            )
+            yield line, _change_of(line, self._fields_to_read(fields))
         self.cut_short += [str(unfinished)] if unfinished else []
+
+    def _fields_to_read(self, fields: dict[str, Any]) -> dict[str, Any]:
+        """Select the known fields. An index in ``applied`` also stands in for a missing commit."""
+        known = {name: value for name, value in fields.items() if name in self.known_fields}
+        applied = fields.get("applied")
+        if "commit" not in self.given_fields and type(applied) is int and applied >= 0:
+            known["applied"] = applied
+        self.read_fields.update(known)
+        return known
 
 
 def _text_of(item: Mapping[str, Any] | str, place: str) -> str:

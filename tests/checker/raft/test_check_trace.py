@@ -361,9 +361,10 @@ def test_only_the_flag_checks_the_rules(tmp_path):
     assert (main(command), main([*command, "--rules"])) == (0, 12)
 
 
-def test_what_a_node_has_applied_is_compared():
+@pytest.mark.parametrize("rules", [False, True])
+def test_what_a_node_has_applied_is_compared(rules):
     lines = [{"node": n, "applied": 1, "from": 1, "entries": [n]} for n in (1, 2)]
-    assert [*check_trace(lines, rules=True).violations] == ["state_machine_safety"]
+    assert [*check_trace(lines, rules=rules).violations] == ["state_machine_safety"]
 
 
 # --- Files ----------------------------------------------------------------------------------------
