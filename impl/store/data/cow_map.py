@@ -23,7 +23,11 @@ class ShardedMap(Generic[Value]):
 
     def __init__(self, original: ShardedMap[Value] | None = None) -> None:
         """Create an empty map, or a copy of ``original``."""
-        self._shards: list[dict[bytes, Value]] = [{}] * SHARDS if original is None else [*original]
+        self._shards: list[dict[bytes, Value]] = (
+            [{}] * SHARDS if original is None else original._shards
+        )
+        self._owns_list = original is None
+        """Whether ``_shards`` may be changed in place. It is shared until the first change."""
         self._count: int = 0 if original is None else len(original)
         self._is_copy = original is not None
         self._own: set[int] = set()
@@ -33,6 +37,7 @@ class ShardedMap(Generic[Value]):
         self._family.add(self)
         if original is not None:
             original._own.clear()
+            original._owns_list = False
 
     def __len__(self) -> int:
         return self._count
@@ -64,7 +69,7 @@ class ShardedMap(Generic[Value]):
     def _take(self, number: int) -> dict[bytes, Value]:
         """Return a shard that is not shared. All empty shards begin as one object."""
         if len(self._family) > 1 or not self._shards[number]:
-            self._shards[number] = self._shards[number].copy()
+            self.fill(number, self._shards[number].copy())
         self._own.add(number)
         return self._shards[number]
 
@@ -83,6 +88,8 @@ class ShardedMap(Generic[Value]):
 
     def fill(self, number: int, shard: dict[bytes, Value]) -> dict[bytes, Value]:
         """Replace shard ``number``, as by one from a snapshot, and return the previous one."""
+        if not self._owns_list:
+            self._shards, self._owns_list = [*self._shards], True
         previous, self._shards[number] = self._shards[number], shard
         self._count += len(shard) - len(previous)
         return previous

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
+from functools import cached_property, partial
 from itertools import islice
 from types import MethodType
 from typing import TypeAlias
@@ -93,11 +93,18 @@ class Database:
         self._data_bytes = 0
         self.before_change: Callable[[Database, bytes | None, bytes | None], None] | None = None
         """Gets a key (``None`` for all) and its next value, and may raise to prevent the change."""
-        self.operations = {name: self._bound(each) for name, each in OPERATIONS.items()}
-        """All operations."""
-        self.reads = {n: self.operations[n] for n, each in OPERATIONS.items() if not each.writes}
+
+    @cached_property
+    def operations(self) -> dict[str, Operation]:
+        """All operations. They are bound on first use, since most copies are never used."""
+        bound = {name: self._bound(each) for name, each in OPERATIONS.items()}
+        return bound | {"changes": partial(self._timeline.changes, self.number)}
+
+    @cached_property
+    def reads(self) -> dict[str, Operation]:
         """The operations that change nothing."""
-        self.reads["changes"] = self.operations["changes"] = partial(timeline.changes, number)
+        names = [name for name, each in OPERATIONS.items() if not each.writes]
+        return {name: self.operations[name] for name in (*names, "changes")}
 
     def _bound(self, declaration: Declaration) -> Operation:
         operation: Operation = MethodType(declaration.method, self)
@@ -354,8 +361,15 @@ class Database:
 
     def drop(self) -> None:
         """Discard all keys without recording changes."""
+        self._release(partial(self._replace, ShardedMap(), SortedList(), 0, 0))
+
+    def close(self) -> None:
+        """Free the keys and the reference cycles of a database that is never used again."""
+        self._release(vars(self).clear)
+
+    def _release(self, forget_records: Callable[[], None]) -> None:
         shards = self.records.release_shards() if len(self.records) > MAX_EVENTS else []
-        self._replace(ShardedMap(), SortedList(), 0, 0)
+        forget_records()
         if shards:
             free(shards)
 

@@ -331,9 +331,7 @@ class KeyValueStore:
         self._all.clear()
         self._reads.clear()
         for database in self._databases:
-            database.drop()
-            database.operations.clear()
-            database.reads.clear()
+            database.close()
 
     # --- A new cluster begins with the state of another one -------------------------------------
 

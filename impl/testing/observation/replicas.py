@@ -19,6 +19,7 @@ LOCAL_ATTRIBUTES = {
     "_quiet": "belongs to this node's watchers",
     "_skipped": "spares this node's watchers a TRIMMED after a restore",
     "_own": "depends on the copies that this node has made",
+    "_owns_list": "depends on the copies that this node has made",
     "_family": "the copies that this node has made",
 }
 """The attributes of the key-value store that are not replicated, each with the reason."""

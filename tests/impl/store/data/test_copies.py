@@ -124,6 +124,18 @@ def test_a_dry_run_does_not_copy_the_session_table():
         tracemalloc.stop()
 
 
+def test_a_copy_costs_little_for_the_databases_that_it_does_not_use():
+    store = KeyValueStore()
+    store.apply(1, [pack(("in", number, ("incr", b"a", 1))) for number in range(16)])
+    tracemalloc.start()
+    try:
+        with closing(store.copy([(1, [pack(("incr", b"a", 1))])])):
+            pass
+        assert tracemalloc.get_traced_memory()[1] < 100_000, "all shards of one take 32 kB"
+    finally:
+        tracemalloc.stop()
+
+
 def test_a_refused_flush_of_a_large_database_is_undone(monkeypatch):
     monkeypatch.setattr(database, "MAX_EVENTS", 2)
     store = KeyValueStore(StoreLimits(quota=1))
