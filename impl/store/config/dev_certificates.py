@@ -18,7 +18,8 @@ from impl.consensus.config.tls import member_name
 from spec.state import ServerId
 
 Signed: TypeAlias = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
-LOCAL = x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))
+LOOPBACK = ipaddress.ip_address("127.0.0.1"), ipaddress.ip_address("::1")
+LOCAL = x509.DNSName("localhost"), *map(x509.IPAddress, LOOPBACK)
 SERVER_AND_CLIENT_AUTH = x509.ExtendedKeyUsage(
     [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
 )

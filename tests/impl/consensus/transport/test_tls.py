@@ -455,3 +455,11 @@ def test_unusable_certificate_and_key_files_get_specific_errors(
         utf16.write_bytes(getattr(own, part).read_text().encode("utf-16"))
         with pytest.raises(ConfigError, match=r"utf16.crt is saved as UTF-16: save it as UTF-8"):
             Contexts(replace(own, **{part: utf16}))
+
+
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1", "::1"])
+def test_development_certificates_name_every_loopback_address(certificates, host) -> None:
+    server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    server.load_cert_chain(certificates / "member-1.crt", certificates / "member-1.key")
+    client = ssl.create_default_context(cafile=certificates / "ca.crt")
+    assert names_member(asyncio.run(connect(server, client, host))[1], "c", ONE)
