@@ -15,7 +15,7 @@ from impl.consensus.health import checks
 from impl.consensus.health.monitored import Monitored
 from impl.consensus.health_conditions import Problem
 from impl.consensus.membership.reachability import describe_reachability
-from impl.consensus.node.requests.pending import NotDone, Outcome
+from impl.consensus.node.requests.pending import BUSY, NotDone, Outcome
 from spec.log import last_index
 from spec.quorum import is_quorum
 from spec.recovery.fencing import Cause
@@ -59,6 +59,8 @@ class Monitor:
         """Return the error for a request that the node cannot serve."""
         causes = [problem for problem in self._member_problems() if not problem.is_ready]
         code = "DISKFULL" if self._member.disk.is_refusing and not self.is_stopped else "NOLEADER"
+        if self._node.is_preparing and all(cause.kind == "behind" for cause in causes):
+            code = BUSY
         return NotDone("; ".join(cause.text for cause in causes) or self._why_reads_wait(), code)
 
     @property
@@ -94,7 +96,8 @@ class Monitor:
     def tick(self) -> None:
         """Measure the progress of reads and commits, and publish what has changed."""
         now, node, server = self._now(), self._node, self._node.server
-        is_waiting = server.commit_index < last_index(server.log) or node.queued_bytes
+        is_queued = node.queued_bytes and not node.is_preparing
+        is_waiting = server.commit_index < last_index(server.log) or is_queued
         if server.commit_index != self._commit_index or not is_waiting or node.leader is None:
             self._commit_index, self._committed_at = server.commit_index, now
         if now >= self._next_probe_at:
@@ -184,7 +187,11 @@ class Monitor:
             return self._why_no_commit()
         if node.leads and node.applied_index < node.server.commit_index:
             return f"the leader {self._name} is still applying its log"
-        if node.leads or node.leader is None:
+        if node.is_preparing:
+            return f"the leader {self._name} is busy with scripts, for which all writes wait"
+        if node.leads:
+            return f"the leader {self._name} is overloaded, or a majority is slow to respond"
+        if node.leader is None:
             return self._why_no_leader()
         return f"{self._name} lags behind the leader n{node.leader}: ask another node"
 

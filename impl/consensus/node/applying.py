@@ -107,7 +107,7 @@ class Applier:
     def _has_ticked(self) -> bool:
         """Return whether the log's time has reached the oldest read that waits for a tick."""
         early = self.reads.awaiting_tick
-        return bool(early) and not self._is_late(early[0][0])
+        return bool(early) and not self._is_late(early[0].time_ms)
 
     def _can_answer(self) -> bool:
         """Return whether a read has its index applied, and the time is certain enough for it.
@@ -136,16 +136,17 @@ class Applier:
             budget -= self._apply_next(server.log)
         early = self.reads.awaiting_tick
         while self._has_ticked():
-            self._answer(early.popleft()[1])
+            self._answer(early.popleft())
         if self._can_answer():
             now = self.time.now_ms()
             self.is_log_late = self._is_late(now)
             for read in self.reads.take_ready(self.index):
                 if self.is_log_late and read.awaits_tick:
-                    early.append((now, read))
+                    read.time_ms = now
+                    early.append(read)
                 else:
                     self._answer(read)
-            if early and early[-1][0] == now:  # a read has just begun to wait
+            if early and early[-1].time_ms == now:  # a read has just begun to wait
                 self.ticks.request()
 
     def _answer(self, read: PendingRead) -> None:

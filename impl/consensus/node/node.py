@@ -13,7 +13,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from random import Random
 from typing import assert_never
 
@@ -33,7 +33,7 @@ from impl.consensus.node.persistence import HANGS_S, Persistence
 from impl.consensus.node.receiving import Receiver
 from impl.consensus.node.requests.forwarding import Forwarding
 from impl.consensus.node.requests.pacing import Pacer
-from impl.consensus.node.requests.pending import Answer, NotDone, PendingRead
+from impl.consensus.node.requests.pending import Answer, NotDone, PendingRead, PendingWrite
 from impl.consensus.node.requests.preparation import Preparer
 from impl.consensus.node.requests.proposing import Proposer
 from impl.consensus.node.requests.reads import Reads
@@ -242,6 +242,7 @@ class Node:
             grace=self._grace,
             schedule_turn=self._schedule_turn,
             after_heartbeat=self._do_periodic_work,
+            after_retry=self._fail_overdue,  # heartbeats may be far apart
         )
 
         # The operations that one part provides alone.
@@ -310,6 +311,11 @@ class Node:
         return self._writes.queued_bytes
 
     @property
+    def is_preparing(self) -> bool:
+        """Whether this node leads, and its writes wait for an entry that it is preparing."""
+        return self.leads and self._proposer.preparation.is_running
+
+    @property
     def removed_by(self) -> ServerId | None:
         """The leader that reports this node as removed, unless a leader is replicating to it."""
         return None if self._core.leader_id is not None else self._network.removed_by()
@@ -338,7 +344,7 @@ class Node:
 
     def prepare_with(self, preparer: Preparer) -> None:
         """Have entries with conditional commands prepared; see ``requests.preparation``."""
-        self._proposer.preparation.preparer = preparer
+        self._proposer.preparation.use(preparer)
 
     def start(self) -> None:
         """Start the node, for the first time or after a crash."""
@@ -394,17 +400,33 @@ class Node:
 
     # --- Requests ---------------------------------------------------------------------------
 
-    def write(self, commands: Sequence[bytes], answer: Answer) -> None:
+    def new_deadline(self) -> float:
+        """Return the deadline of a request that begins now; see ``requests.pending``."""
+        return self.clock.now() + self.timing.request_s
+
+    def write(
+        self, commands: Sequence[bytes], answer: Answer, *, deadline: float | None = None
+    ) -> None:
         """Submit commands to be applied in order; ``answer`` is called once, now or later.
 
-        Two calls are ordered only if the second is made after the first is answered.
+        Two calls are ordered only if the second is made after the first is answered. Give a
+        ``deadline`` if the request has begun earlier.
         """
         if self.refusal is not None:
             answer(self.refusal)
-            return
-        self._writes.add(commands, answer)
+        elif deadline is not None and deadline <= self.clock.now():
+            self.clock.call_soon(partial(answer, self.explain()))
+        else:
+            self._writes.add(PendingWrite(commands, deadline or self.new_deadline(), answer))
 
-    def read(self, queries: Sequence[object], answer: Answer, *, awaits_tick: bool = True) -> None:
+    def read(
+        self,
+        queries: Sequence[object],
+        answer: Answer,
+        *,
+        awaits_tick: bool = True,
+        deadline: float | None = None,
+    ) -> None:
         """Answer queries from a state that is not older than this call (linearizable, §8).
 
         By default the read also waits until due expiries are in the log. A caller that turns
@@ -413,7 +435,7 @@ class Node:
         if self.refusal is not None:
             answer(self.refusal)
             return
-        deadline = self.clock.now() + self.timing.request_s
+        deadline = deadline or self.new_deadline()
         self._reads.waiting.append(PendingRead(queries, deadline, answer, awaits_tick))
         if self.read_pacer.may_send():
             self._schedule_turn()
@@ -546,12 +568,15 @@ class Node:
         self._reads.may_ask = True
         self._persistence.check_speed()
         self._check_removal()
-        self._fail_until(self.clock.now(), cache(self.explain))  # explains once, and only if needed
+        self._fail_overdue()
         self._proposer.preparation.discard_if_outdated(self._core.server)
         self._succession.transfer_if_disk_unhealthy(self.disk_timeout_s)
         self.time.tick(self._core.server.configuration, self._core.leader_id)
         self._ticks.append_if_due()
         self._compaction.compact_if_due(self.applied_index)
+
+    def _fail_overdue(self) -> None:
+        self._fail_until(self.clock.now(), cache(self.explain))  # explains once, and only if needed
 
     def _check_removal(self) -> None:
         """Reject requests if this node was removed: it gets no entries, so they would hang."""

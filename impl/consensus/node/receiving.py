@@ -10,7 +10,7 @@ from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.persistence import Persistence
-from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.forwarding import Forwarding, is_busy
 from impl.consensus.node.requests.pending import Outcome
 from impl.consensus.node.requests.round_trips import RoundTrips
 from impl.consensus.node.requests.ticks import Ticks
@@ -87,7 +87,9 @@ class Receiver:
             case Forward():
                 self._on_forward(source, message)
             case ForwardDone() | ForwardFailed():
-                is_refused = isinstance(message, ForwardFailed) and not message.unknown
+                is_refused = isinstance(message, ForwardFailed) and not (
+                    message.unknown or is_busy(message)
+                )
                 if is_refused and self.core.leader_id == source:
                     # The writes return to the queue, and would be sent there again at once.
                     self.core.leader_id = None  # until a leader is heard
@@ -113,6 +115,6 @@ class Receiver:
             self.forwarding.answer(source, forward.request_id, outcome)
 
         if self._terms.get(source) == self.core.server.current_term:
-            self.writes.add_as_leader(forward.commands, answer)
+            self.writes.add_as_leader(forward.commands, answer, source)
         else:
             answer(self.core.not_leading())

@@ -52,8 +52,6 @@ class Admin(msgspec.Struct, frozen=True):
 class _Notes(msgspec.Struct, eq=False, kw_only=True):
     cached_keys: Sequence[bytes] = ()
     """The keys that it reads, if the client is to be notified when they change."""
-    postponements: int = 0
-    """How often the leader has postponed a whole batch that began with it."""
 
 
 class _Request(_Notes):

@@ -30,7 +30,7 @@ even though redis-py strips the first code.
 """
 CODES = (
     *("ERR", "NOLEADER", "SHUTDOWN", "UNKNOWN", "DISKFULL", "OOM", "NOAUTH", "WRONGPASS"),
-    *("EXECABORT", "NOSCRIPT", "TRIMMED", "SESSIONEXPIRED", "REFUSED", "other"),
+    *("EXECABORT", "NOSCRIPT", "TRIMMED", "SESSIONEXPIRED", "REFUSED", "BUSY", "other"),
 )
 """The labels of the error metric. The list is fixed because scripts can invent codes."""
 _HEADS = [b"$%d\r\n" % size for size in range(1 << 12)]
@@ -84,7 +84,7 @@ def encode(value: object, protocol: int = 2) -> bytes:
 def failure_of(outcome: NotDone | Unknown) -> Failure:
     """Return the error for a request without results."""
     match outcome:
-        case NotDone(reason=reason, code=("NOLEADER" | "SHUTDOWN") as code):
+        case NotDone(reason=reason, code=("NOLEADER" | "SHUTDOWN" | "BUSY") as code):
             return Failure(RETRIED, f"{code} {reason}")
         case NotDone(reason=reason, code=code):
             return Failure(code, reason)

@@ -99,8 +99,9 @@ class ClientServices:
             lambda: self.node.time.is_ahead,
             self.limits.memory,
         )
+        request_s = self.node.timing.request_s
         self.scripts = Scripts(
-            [ScriptRunner(self.new_worker(), host, self.now) for _ in range(2)],
+            [ScriptRunner(self.new_worker(), host, self.now, request_s) for _ in range(2)],
             store,
             self.node.time.exact_ms,
             self.node.read,
@@ -126,7 +127,9 @@ class ClientServices:
         self.announcer = LeaderAnnouncer(self.node, self.registry, self.sentinel)
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def _confirm_reads(self, queries: Sequence[object], answer: Answer) -> None:
+    def _confirm_reads(
+        self, queries: Sequence[object], answer: Answer, deadline: float | None = None
+    ) -> None:
         """Confirm with the Raft node that a batch of reads is linearizable, then call ``answer``.
 
         Only a read of a key that is due to expire awaits a tick, an entry that advances the time.
@@ -136,7 +139,7 @@ class ClientServices:
             self.is_log_late = self.node.is_log_late
             answer(outcome)
 
-        self.node.read(queries, confirmed, awaits_tick=False)
+        self.node.read(queries, confirmed, awaits_tick=False, deadline=deadline)
 
     def is_overloaded(self) -> bool:
         """Return whether the node's write queue is full."""

@@ -41,7 +41,7 @@ class PreparedEntries:
         self, node: Any, prepare: Callable[..., bool], draft: Draft, done: Callable[..., None]
     ) -> bool:
         store, index = node.state_machine, last_index(node.raft.server.log) + 1
-        has_scripts = node.raft._proposer.preparation.preparer.is_needed(draft.commands)
+        has_scripts = draft.writes[0].is_prepared
         make_copy, states = store.copy, []
 
         def copy(*arguments: Any) -> Any:

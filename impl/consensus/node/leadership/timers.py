@@ -30,6 +30,7 @@ class Timers:
     grace: ApplyGracePeriod
     schedule_turn: Callable[[], None]
     after_heartbeat: Callable[[], None]
+    after_retry: Callable[[], None]
 
     def __post_init__(self) -> None:
         self.may_campaign = True
@@ -99,4 +100,5 @@ class Timers:
         if self.core.stopped is not None:
             return
         self.core.handle(RetryTimeout())
+        self.after_retry()
         self.clock.call_later(self.timing.retry_s, self._on_retry)

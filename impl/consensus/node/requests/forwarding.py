@@ -10,7 +10,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import assert_never
 
-from impl.consensus.node.requests.pending import Done, NotDone, Outcome, PendingWrite, Unknown
+from impl.consensus.node.requests.pending import (
+    BUSY,
+    Done,
+    NotDone,
+    Outcome,
+    PendingWrite,
+    Unknown,
+    fail_overdue,
+)
 from impl.consensus.node.requests.writes import Writes
 from impl.consensus.transport.wire import (
     Forward,
@@ -55,17 +63,23 @@ class Forwarding:
     def forward(
         self, leader_id: ServerId, decided: Callable[[Sequence[bytes]], Sequence[bytes]]
     ) -> None:
-        """Send the queued writes to the leader, in one message."""
-        self.last_id += 1
-        writes = self.writes.take()
-        if not writes:
-            return
-        commands = tuple(decided([c for write in writes for c in write.commands]))
-        if self.send(leader_id, Forward(request_id=self.last_id, commands=commands)):
-            self._sent[self.last_id] = _Sent(leader_id, writes)
-            self.writes.on_sent(writes)
-        else:
-            self.writes.put_back(writes)
+        """Send the queued writes to the leader.
+
+        The writes of a message share a log entry. So each that needs the preparer has a message of
+        its own, and can wait for a later entry.
+        """
+        taken = self.writes.take()
+        shared = [write for write in taken if not write.is_prepared]
+        unsent: list[PendingWrite] = []
+        for writes in filter(None, [shared, *([write] for write in taken if write.is_prepared)]):
+            self.last_id += 1
+            commands = tuple(decided([c for write in writes for c in write.commands]))
+            if self.send(leader_id, Forward(request_id=self.last_id, commands=commands)):
+                self._sent[self.last_id] = _Sent(leader_id, writes)
+                self.writes.on_sent(writes)
+            else:
+                unsent += writes
+        self.writes.put_back(unsent)
 
     def on_answer(self, answer: ForwardDone | ForwardFailed) -> None:
         """Handle the leader's response, unless it comes too late."""
@@ -78,6 +92,8 @@ class Forwarding:
                 self.writes.distribute(sent.writes, decoded, index)
             case ForwardFailed(unknown=True, reason=reason):
                 self.writes.fail(sent.writes, Unknown(reason))
+            case ForwardFailed(reason=reason) if is_busy(answer):
+                self.writes.fail(sent.writes, NotDone(reason.removeprefix(f"{BUSY} "), BUSY))
             case ForwardFailed(reason=reason):
                 self.writes.retry(sent.writes, NotDone(reason))
             case _:
@@ -113,12 +129,11 @@ class Forwarding:
                 self.writes.fail(sent.writes, Unknown(broken))
 
     def fail_late(self, now: float, unknown: str) -> None:
-        """Fail each message's writes together, once the last of their deadlines has passed."""
+        """Fail the writes whose deadline has passed."""
         for request_id, sent in list(self._sent.items()):
-            if all(write.deadline <= now for write in sent.writes):
+            late = f"n{member_of(sent.leader_id)} did not answer in time"
+            if fail_overdue(sent.writes, now, Unknown(unknown or late)):
                 del self._sent[request_id]
-                late = f"n{member_of(sent.leader_id)} did not answer in time"
-                self.writes.fail(sent.writes, Unknown(unknown or late))
 
     def answer(self, to: ServerId, request_id: int, outcome: Outcome) -> None:
         """Report the outcome of forwarded commands to the follower."""
@@ -131,13 +146,18 @@ class Forwarding:
                     self.send(to, ForwardApplied(request_id=request_id, index=index, offset=offset))
                     return
                 unknown, reason = True, "the replies are too large for the leader to forward"
-            case NotDone(reason=reason):
-                unknown = False
+            case NotDone(reason=reason, code=code):
+                unknown, reason = False, f"{BUSY} {reason}" if code == BUSY else reason
             case Unknown(reason=reason):
                 unknown = True
             case _:
                 assert_never(outcome)
         self.send(to, ForwardFailed(request_id=request_id, unknown=unknown, reason=reason))
+
+
+def is_busy(failed: ForwardFailed) -> bool:
+    """Return whether a node has refused forwarded writes although it is the leader."""
+    return failed.reason.startswith(f"{BUSY} ")
 
 
 def _encoded(results: Sequence[Result], max_bytes: int) -> tuple[bytes, ...] | None:

@@ -1,15 +1,21 @@
-"""Pending client requests and their outcomes."""
+"""Pending client requests and their outcomes.
+
+**The rule for deadlines.** A request gets one deadline when it begins, and each of its steps
+inherits that. The node fails it within ``Timing.retry_s`` of its deadline, wherever it waits, and
+whatever becomes of the requests that share its batch.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, MutableSequence, Sequence
 from dataclasses import dataclass
+from typing import Protocol, TypeVar
 
 import msgspec
 
 from impl.machine import Result
-from spec.state import Index, Term
+from spec.state import Index, ServerId, Term
 
 
 class Done(msgspec.Struct, frozen=True):
@@ -29,6 +35,10 @@ class NotDone(msgspec.Struct, frozen=True):
     code: str = "NOLEADER"
 
 
+BUSY = "BUSY"
+"""The code of a leader whose writes wait for its preparer. Asking it again would not help."""
+
+
 class Unknown(msgspec.Struct, frozen=True):
     """The outcome is unknown: the commands are applied at most once, now or later."""
 
@@ -37,6 +47,14 @@ class Unknown(msgspec.Struct, frozen=True):
 
 Outcome = Done | NotDone | Unknown
 Answer = Callable[[Outcome], None]
+
+
+class Submit(Protocol):
+    """The signature of ``Node.read`` and ``Node.write``."""
+
+    def __call__(
+        self, items: Sequence[bytes], answer: Answer, /, *, deadline: float | None = None
+    ) -> None: ...
 
 
 async def outcome_of(ask: Callable[[Answer], object]) -> Outcome:
@@ -59,10 +77,19 @@ class PendingWrite(msgspec.Struct, eq=False):
     answer: Answer
     is_for_leader: bool = False
     """Whether it must not be forwarded: a peer forwarded it here, or this leader decided on it."""
+    source: ServerId | None = None
+    """The peer that forwarded it."""
+    is_prepared: bool = False
+    """Whether the leader's ``Preparer`` must work on it, which may be slow."""
     size: int = 0
     """Bytes of its commands, once it is in the queue."""
     sent_at: float = 0.0
     """When its batch was sent, if it is the first of that."""
+
+    def fail(self, outcome: NotDone | Unknown) -> None:
+        """Answer the write, and ignore the outcome that its batch may still have."""
+        answer, self.answer = self.answer, lambda outcome: None
+        answer(outcome)
 
 
 class PendingRead(msgspec.Struct, eq=False):
@@ -72,6 +99,8 @@ class PendingRead(msgspec.Struct, eq=False):
     deadline: float
     answer: Answer
     awaits_tick: bool = True
+    time_ms: int = 0
+    """The time that the log must reach, once the read waits for a tick."""
     sent_at: float = 0.0
     """When its batch was sent, if it is the first of that."""
 
@@ -83,3 +112,24 @@ class Batch:
     term: Term
     index: Index
     writes: Sequence[PendingWrite]
+
+
+Request = TypeVar("Request", PendingWrite, PendingRead)
+
+
+def fail_overdue(writes: Sequence[PendingWrite], now: float, outcome: Unknown) -> bool:
+    """Fail the writes of a sent batch whose deadline has passed; return whether all have."""
+    overdue = [write for write in writes if write.deadline <= now]
+    for write in overdue:
+        write.fail(outcome)
+    return len(overdue) == len(writes)
+
+
+def take_overdue(requests: MutableSequence[Request], now: float) -> list[Request]:
+    """Remove and return the requests whose deadline has passed."""
+    overdue = [request for request in requests if request.deadline <= now]
+    if overdue:
+        timely = [request for request in requests if request.deadline > now]
+        requests.clear()
+        requests.extend(timely)
+    return overdue

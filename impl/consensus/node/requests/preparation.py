@@ -4,17 +4,20 @@ It gets the queued commands, and the entries that are in the log but not yet app
 the state on which the commands will run. If the new entry commits, every log has the same entries
 before it (Log Matching), so what the application has worked out holds on every node.
 
-The writes stay in the queue meanwhile, and nothing overtakes them. The result is discarded if the
-term or the log changes, or if one of the writes fails first.
+The writes stay in the queue meanwhile, and nothing overtakes them. The application may end the
+entry after any of them; the others keep their places and their deadlines. The result is discarded
+if the term or the log changes, or if one of its writes fails first.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Protocol
 
-from impl.consensus.node.requests.pending import PendingWrite
+from impl.consensus.node.requests.pending import NotDone, PendingWrite
 from impl.consensus.node.requests.writes import Writes, commands_in
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Log, Server, Term
@@ -29,7 +32,7 @@ class Draft:
     """The leader's next entry, as the clients have asked for it."""
 
     time_ms: int
-    commands: Sequence[bytes]
+    writes: Sequence[PendingWrite]
     unapplied: Sequence[tuple[int, Sequence[bytes]]]
     """The time and the commands of each entry between the state machine's state and this one."""
     version: int
@@ -49,8 +52,11 @@ class Preparer(Protocol):
     def is_needed(self, commands: Sequence[bytes]) -> bool:
         """Return whether there are commands that ``decide`` cannot resolve."""
 
+    def refusal(self, deadline: float) -> NotDone | None:
+        """Return the error for a write that needs this preparer, if too little time is left."""
+
     def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
-        """Call ``done`` later, with one command for each of the draft's.
+        """Call ``done`` later, with one command for each of the first write, or of several.
 
         Return ``False`` instead if the unapplied entries must be applied first.
         """
@@ -75,13 +81,26 @@ class Preparation:
         self._writes = writes
         self._schedule_turn = schedule_turn
         self._prepared: Prepared | None = None
-        writes.on_queued = lambda given: self.preparer.on_queued(given) if self.preparer else given
 
-    def begin(self, server: Server, writes: Sequence[PendingWrite], draft: Draft) -> None:
+    def use(self, preparer: Preparer) -> None:
+        """Set the preparer."""
+        self.preparer = preparer
+        self._writes.on_queued, self._writes.needs_preparer = preparer.on_queued, preparer.is_needed
+
+    def refuse_late(self) -> None:
+        """Fail the first writes if they could expire during a preparation, and so waste it."""
+        while self.preparer and (queue := self._writes.queue) and queue[0].is_prepared:
+            if (refusal := self.preparer.refusal(queue[0].deadline)) is None:
+                return
+            self._writes.fail(self._writes.take_first(1), refusal)
+
+    def begin(self, server: Server, draft: Draft) -> None:
         """Start to prepare the writes at the head of the queue."""
 
         def done(commands: Sequence[bytes]) -> None:
             self.is_running = False
+            ends = [*accumulate(len(write.commands) for write in draft.writes)]
+            writes = draft.writes[: bisect_right(ends, len(commands))]
             self._prepared = Prepared(writes, draft.time_ms, commands, after)
             self._schedule_turn()
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from math import inf
@@ -80,15 +80,24 @@ class Proposer:
             return  # its result is valid only as the next entry
         if self._proposed_in != server.current_term:
             self._proposed_in, self._uncertain = server.current_term, last_index(server.log)
-        if (prepared := self.preparation.result(server)) is not None:
-            writes = self.writes.take_first(len(prepared.writes))
-            self._append(writes, prepared.time_ms, prepared.commands)
-        elif writes := self.writes.take():
-            commands = [c for write in writes for c in write.commands]
-            if self._need_decision(commands):
-                self._decide(writes, commands)
-            else:
-                self._append(writes, self.time.now_ms(), commands)
+        if (prepared := self.preparation.result(server)) is None:
+            self._propose_next()
+            return
+        writes = self.writes.take_first(len(prepared.writes))
+        self._append(writes, prepared.time_ms, prepared.commands)
+        is_appended = last_index(self.core.server.log) > last_index(server.log)
+        if is_appended and _has_prepared(writes) and _has_prepared(self.writes.queue):
+            # Go on at once. The other writes go first, so that none waits for a second slow entry.
+            self._propose_next(self.writes.overtake_prepared() or inf)
+
+    def _propose_next(self, max_writes: float = inf) -> None:
+        self.preparation.refuse_late()
+        writes = self.writes.take(max_writes)
+        commands = [c for write in writes for c in write.commands]
+        if self._need_decision(commands):
+            self._decide(writes, commands)
+        elif writes:
+            self._append(writes, self.time.now_ms(), commands)
 
     def _decide(self, writes: Sequence[PendingWrite], commands: Sequence[bytes]) -> None:
         """Propose commands that depend on the state, or have them prepared, or let them wait."""
@@ -97,7 +106,7 @@ class Proposer:
             self._uncertain = Index(last_index(server.log) + 1)
         # A condition must see the effects of all earlier entries, committed or not.
         is_applied = self.applying.index == last_index(server.log)
-        if is_applied and not (preparer and preparer.is_needed(commands)):
+        if is_applied and not _has_prepared(writes):
             self._append(writes, now_ms, self._decided(commands, now_ms))
             return
         self.writes.put_back(writes)
@@ -107,12 +116,12 @@ class Proposer:
             version, member = self._oldest_recipient()
             draft = Draft(
                 time_ms=now_ms,
-                commands=commands,
+                writes=writes,
                 unapplied=unapplied,
                 version=version,
                 member=member,
             )
-            self.preparation.begin(server, writes, draft)
+            self.preparation.begin(server, draft)
 
     def _append(
         self, writes: Sequence[PendingWrite], now_ms: int, commands: Sequence[bytes]
@@ -155,6 +164,10 @@ class Proposer:
             return commands
         version, member = self._oldest_recipient()
         return decided(self.machine, commands, version, member, self.core.leads, time_ms)
+
+
+def _has_prepared(writes: Iterable[PendingWrite]) -> bool:
+    return any(write.is_prepared for write in writes)
 
 
 def _has_conditional(commands: Sequence[bytes]) -> bool:

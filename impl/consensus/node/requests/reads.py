@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, MutableSequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from math import inf
 from typing import assert_never
@@ -11,7 +11,7 @@ from typing import assert_never
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.requests.pacing import Pacer
-from impl.consensus.node.requests.pending import NotDone, PendingRead
+from impl.consensus.node.requests.pending import NotDone, PendingRead, take_overdue
 from spec._util.fast_replace import replace
 from spec.events import ReadReady, ReadRefused, ReadRequest
 from spec.leader import has_committed_in_term
@@ -53,7 +53,7 @@ class Reads:
         """Reads whose request the leader has not answered."""
         self.confirmed: deque[tuple[Index, list[PendingRead]]] = deque()
         """Reads that wait until an index is applied."""
-        self.awaiting_tick: deque[tuple[int, PendingRead]] = deque()
+        self.awaiting_tick: deque[PendingRead] = deque()
         """Reads that wait until the log has reached a time; see ``node.applying``."""
         self.may_ask = True
         """False after a rejection, until the next commit or heartbeat."""
@@ -144,26 +144,16 @@ class Reads:
 
     def fail_late(self, now: float, refusal: Callable[[], NotDone]) -> None:
         """Fail the reads whose deadline has passed."""
-        late = _take_late(self.waiting, now)
+        late = take_overdue(self.waiting, now)
         for read_id, request in list(self.confirming.items()):
-            late += _take_late(request.reads, now)
+            late += take_overdue(request.reads, now)
             if not request.reads:
                 del self.confirming[read_id]
         for _, reads in self.confirmed:
-            late += _take_late(reads, now)
+            late += take_overdue(reads, now)
         self.confirmed = deque((index, reads) for index, reads in self.confirmed if reads)
         for read in late:
             read.answer(refusal())
         # ``inf`` means that the node refuses all requests, for a reason that is not a missing tick.
-        while self.awaiting_tick and self.awaiting_tick[0][1].deadline <= now:
-            self.awaiting_tick.popleft()[1].answer(refusal() if now == inf else NO_TICK)
-
-
-def _take_late(reads: MutableSequence[PendingRead], now: float) -> list[PendingRead]:
-    """Remove and return the reads whose deadline has passed."""
-    late = [read for read in reads if read.deadline <= now]
-    if late:
-        timely = [read for read in reads if read.deadline > now]
-        reads.clear()
-        reads.extend(timely)
-    return late
+        for read in take_overdue(self.awaiting_tick, now):
+            read.answer(refusal() if now == inf else NO_TICK)

@@ -22,12 +22,13 @@ class Ticks:
     def append_if_due(self) -> None:
         """Append an empty, timestamped entry if an expiry is due and no write is queued.
 
-        The entry of a queued write has a timestamp too, and so does the work of a tick.
+        The entry of a queued write has a timestamp too, and so does the work of a tick. But that of
+        a prepared write may take long.
         """
         if (
             self.core.leads
             and self.time.can_stamp(self.core.server.configuration)
-            and not self.writes.queue
+            and all(write.is_prepared for write in self.writes.queue)
         ):
             due = self.machine.next_due()
             if due is not None and due <= self.time.now_ms():

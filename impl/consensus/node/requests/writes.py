@@ -10,10 +10,12 @@ longer enter a log after the next one.
 
 from __future__ import annotations
 
+from bisect import insort
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import islice
+from math import inf
 
 import msgspec
 
@@ -26,14 +28,15 @@ from impl.consensus.node.requests.pending import (
     Batch,
     Done,
     NotDone,
-    Outcome,
     PendingWrite,
     Unknown,
+    fail_overdue,
+    take_overdue,
 )
 from impl.machine import Result
 from spec.events import ClientRequestAccepted
 from spec.log import last_index
-from spec.state import Command, Index, Term
+from spec.state import Command, Index, ServerId, Term
 
 LARGE_BATCH = 64 << 10
 """A batch of more bytes waits only for the commit of the last, not for any clients."""
@@ -72,30 +75,33 @@ class Writes:
 
     def __post_init__(self) -> None:
         self.queue: deque[PendingWrite] = deque()
-        """In the order of their deadlines."""
         self._open: deque[Batch] = deque()
         self.queued_bytes = 0
         self.on_queued: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda commands: commands
+        self.needs_preparer: Callable[[Sequence[bytes]], bool] = lambda commands: False
 
     @property
     def open_bytes(self) -> int:
         """The bytes of the commands that this node has appended and not yet applied."""
         return sum([write.size for batch in self._open for write in batch.writes])
 
-    def add(self, commands: Sequence[bytes], answer: Answer, is_for_leader: bool = False) -> None:
+    def add(self, write: PendingWrite) -> None:
         """Queue a write."""
-        commands = self.on_queued(commands)
-        deadline = self.clock.now() + self.timing.request_s
-        size = sum(map(len, commands))
-        self.queue.append(PendingWrite(commands, deadline, answer, is_for_leader, size))
-        self.queued_bytes += size
+        write.commands = self.on_queued(write.commands)
+        write.is_prepared = self.needs_preparer(write.commands)
+        write.size = sum(map(len, write.commands))
+        self.queue.append(write)
+        self.queued_bytes += write.size
         if self.is_due():
             self.schedule_turn()
 
-    def add_as_leader(self, commands: Sequence[bytes], answer: Answer) -> None:
+    def add_as_leader(
+        self, commands: Sequence[bytes], answer: Answer, source: ServerId | None = None
+    ) -> None:
         """Queue a write that is valid only in the term that this node now leads."""
         if self.core.leads and self.core.stopped is None:
-            self.add(commands, answer, is_for_leader=True)
+            deadline = self.clock.now() + self.timing.request_s
+            self.add(PendingWrite(commands, deadline, answer, is_for_leader=True, source=source))
         else:
             answer(self.core.not_leading())
 
@@ -113,16 +119,16 @@ class Writes:
         """Record that a batch was proposed or forwarded."""
         writes[0].sent_at = self.pacer.on_sent()
 
-    def take(self) -> list[PendingWrite]:
+    def take(self, max_writes: float = inf) -> list[PendingWrite]:
         """Remove and return the next writes, up to the limits of a batch.
 
         Writes to the address book never share a batch with others. The state machine would get
         such an entry in pieces, and so not as the leader has tried it out.
         """
-        queue, taken = self.queue, []
+        queue, taken = self.queue, list[PendingWrite]()
         has_addresses = bool(queue) and _is_for_address_book(queue[0])
         commands, size = self.limits.batch_commands, self.limits.batch_bytes
-        while queue and commands > 0 and size > 0:
+        while queue and commands > 0 and size > 0 and len(taken) < max_writes:
             if _is_for_address_book(queue[0]) != has_addresses:
                 break
             write = queue.popleft()
@@ -131,6 +137,22 @@ class Writes:
             commands -= len(write.commands)
             size -= write.size
         return taken
+
+    def overtake_prepared(self) -> int:
+        """Move the writes that need no preparer ahead of those that do; return how many there are.
+
+        A peer's writes keep their order. It may have given up on one, whose client has sent the
+        next since.
+        """
+        ahead, behind, held_peers = [], [], set()
+        for write in self.queue:
+            if write.is_prepared or (write.source and write.source in held_peers):
+                behind.append(write)
+                held_peers.add(write.source)
+            else:
+                ahead.append(write)
+        self.queue = deque(ahead + behind)
+        return len(ahead)
 
     def begins_with(self, writes: Sequence[PendingWrite]) -> bool:
         """Return whether these writes are at the head of the queue."""
@@ -151,13 +173,15 @@ class Writes:
     def retry(self, writes: Sequence[PendingWrite], reason: NotDone) -> None:
         """Queue writes again that were sent, and certainly not executed.
 
-        A late one fails instead, since a batch lasts as long as its newest write. So does one that
-        is not this node's to forward.
+        A late one fails instead, and so does one that is not this node's to forward.
         """
-        now = self.clock.now()
-        self.put_back([w for w in writes if w.deadline > now and not w.is_for_leader])
-        self.queue = deque(sorted(self.queue, key=lambda write: write.deadline))
-        self.fail([w for w in writes if w.deadline <= now or w.is_for_leader], reason)
+        for write in writes:
+            if write.deadline <= self.clock.now() or write.is_for_leader:
+                write.fail(reason)
+            else:
+                insort(self.queue, write, key=lambda queued: queued.deadline)
+                self.queued_bytes += write.size
+                self.schedule_turn()
 
     # --- Answers ------------------------------------------------------------------------------
 
@@ -172,10 +196,10 @@ class Writes:
             write.answer(Done(results[start:end], index, start))
             start = end
 
-    def fail(self, writes: Sequence[PendingWrite], outcome: Outcome) -> None:
+    def fail(self, writes: Sequence[PendingWrite], outcome: NotDone | Unknown) -> None:
         """Answer writes that have left the queue with one outcome."""
         for write in writes:
-            write.answer(outcome)
+            write.fail(outcome)
 
     def refuse_for_leader(self, reason: NotDone) -> None:
         """Fail the queued writes that only a leader may propose, and that are never forwarded."""
@@ -189,11 +213,9 @@ class Writes:
 
     def fail_late(self, now: float, refusal: Callable[[], NotDone], unknown: str) -> None:
         """Fail the writes whose deadline has passed; those still queued get ``refusal``."""
-        late = [b for b in self._open if all(write.deadline <= now for write in b.writes)]
-        self._give_up(late, Unknown(unknown or "not committed in time; it may still commit"))
-        queue = self.queue
-        while queue and queue[0].deadline <= now:
-            write = queue.popleft()
+        late = Unknown(unknown or "not committed in time; it may still commit")
+        self._open = deque(b for b in self._open if not fail_overdue(b.writes, now, late))
+        for write in take_overdue(self.queue, now):
             self.queued_bytes -= write.size
             write.answer(refusal())
 
@@ -225,14 +247,10 @@ class Writes:
 
     def on_covered(self, index: Index) -> None:
         """Fail the writes that a snapshot covers, since their results are unknown here."""
-        covered = [batch for batch in self._open if batch.index <= index]
-        self._give_up(
-            covered,
-            Unknown("this node installed a snapshot that covers the entry, so its result is lost"),
+        lost = Unknown(
+            "this node installed a snapshot that covers the entry, so its result is lost"
         )
-
-    def _give_up(self, batches: Sequence[Batch], outcome: Unknown) -> None:
-        if batches:
-            self._open = deque(batch for batch in self._open if batch not in batches)
-            for batch in batches:
-                self.fail(batch.writes, outcome)
+        covered = [batch for batch in self._open if batch.index <= index]
+        self._open = deque(batch for batch in self._open if batch.index > index)
+        for batch in covered:
+            self.fail(batch.writes, lost)

@@ -6,14 +6,14 @@ and learns from here how many clients to expect.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from math import inf
 from typing import Protocol
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.requests.pacing import Pacer
-from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, Unknown
+from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Submit, Unknown
 from impl.machine import Result
 from impl.store.redis.execution.fair_scheduling import LARGE
 
@@ -35,9 +35,7 @@ class Batcher:
     Other clients are not awaited.
     """
 
-    def __init__(
-        self, ask: Callable[[Sequence[bytes], Answer], None], pacer: Pacer, clock: LoopClock
-    ) -> None:
+    def __init__(self, ask: Submit, pacer: Pacer, clock: LoopClock) -> None:
         self._pacer = pacer
         self._clock = clock
         self._ask = ask
@@ -63,6 +61,14 @@ class Batcher:
             self._submit()
         elif len(self._clients) == 1:
             self._clock.call_soon(self._submit)
+
+    def add_alone(
+        self, client: Requester, commands: Sequence[bytes], idle_s: float, deadline: float
+    ) -> None:
+        """Submit a request that may have to wait for a later log entry than the others."""
+        self._pacer.on_joined(1)
+        answer = partial(self._answer, [client], [len(commands)], idle_s <= self._pacer.service_s)
+        self._ask(commands, answer, deadline=deadline)
 
     def _submit(self) -> None:
         if not self._clients:

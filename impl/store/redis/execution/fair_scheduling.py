@@ -59,6 +59,8 @@ class LargeWriteQueue:
     """A queue of large write requests."""
 
     def __init__(self) -> None:
+        self.is_moving = True
+        """Whether the last request succeeded. Then waiting is backpressure, with no deadline."""
         self._in_flight = 0
         self._waiting: deque[tuple[int, Callable[[], None]]] = deque()
 
@@ -75,8 +77,9 @@ class LargeWriteQueue:
                 return True
         return False
 
-    def end(self, cost: int) -> None:
+    def end(self, cost: int, is_done: bool) -> None:
         """Release the capacity of a large write that was answered, and start waiting ones."""
+        self.is_moving = is_done
         self._in_flight -= cost
         self._start_waiting()
 

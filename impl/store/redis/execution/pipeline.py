@@ -69,6 +69,8 @@ class Pipeline:
         self.replies: Iterator[bytes] | None = None
         """Builds each reply, and evaluates each read, only when there is room for it."""
         self.answered_at = -float("inf")
+        self.deadline = 0.0
+        """That of the running commands, or of those that were put back; else 0."""
         self._stream_read: StreamRead | None = None
         self.tracker: Tracker | None = None
         self._large_write: Callable[[], None] | None = None
@@ -84,6 +86,7 @@ class Pipeline:
         if type(action) is Unparsed:
             action = self._now(action)
         self.running = running = [action]
+        self.deadline = self.deadline or services.node.new_deadline()
         if self._session.tracking is not None and self.tracker is None:
             self.tracker = Tracker(services, client, self)
         if self.tracker is not None:
@@ -123,8 +126,9 @@ class Pipeline:
             self.replies = self._failures(services.refusal)
             return
         if self.tracker is not None:
-            self.tracker.hold(running)
-        services.in_background(scripts.run(action), partial(self._end_script, action, running))
+            self.tracker.hold(running, self.deadline)
+        end = partial(self._end_script, action, running)
+        services.in_background(scripts.run(action, self.deadline), end)
 
     def _end_script(self, action: Script, running: list[Action], outcome: Outcome | None) -> None:
         """Reply to a script that has run at this node, or queue it for the leader."""
@@ -200,27 +204,35 @@ class Pipeline:
             if services.node.time.is_ahead:
                 commands = [*map(refuse_unix_time, commands)]
         if self.tracker is not None:
-            self.tracker.hold(running)
+            self.tracker.hold(running, self.deadline)
             commands = self.tracker.enclose(commands)
-        if cost <= LARGE:
-            services.writes.add(requester, commands, cost, services.now() - self.answered_at)
-        else:
+        idle_s = services.now() - self.answered_at
+        if cost > LARGE:
             self._write_large(requester, commands, cost)
+        elif is_prepared:
+            services.writes.add_alone(requester, commands, idle_s, self.deadline)
+        else:
+            services.writes.add(requester, commands, cost, idle_s)
 
     def _write_large(self, requester: Requester, commands: list[bytes], cost: int) -> None:
         """Queue a large request behind those of other clients."""
-        queue = self._services.large_writes
+        node, queue = self._services.node, self._services.large_writes
 
         def answer(outcome: Outcome) -> None:
             self._large_write = None
-            queue.end(cost)
+            queue.end(cost, isinstance(outcome, Done))
             if isinstance(outcome, Done):
                 requester.answer(outcome.results)
             else:
                 requester.fail(outcome)
 
-        self._large_write = partial(self._services.node.write, commands, answer)
-        queue.take(cost, self._large_write)
+        def begin() -> None:
+            if queue.is_moving:
+                self.deadline = node.new_deadline()
+            node.write(commands, answer, deadline=self.deadline)
+
+        self._large_write = begin
+        queue.take(cost, begin)
 
     # --- Replies --------------------------------------------------------------------------------
 
@@ -228,7 +240,7 @@ class Pipeline:
         """Reply to writes with their results, or to confirmed reads from the store."""
         services = self._services
         if services.is_log_late and any(map(self._awaits_tick, self.running)):
-            services.node.read((), self.end)
+            services.node.read((), self.end, deadline=self.deadline)
         else:
             self.replies = self._rendered(iter(results), services.query)
             self._proceed()
@@ -283,6 +295,8 @@ class Pipeline:
 
     def finish(self) -> None:
         """End the running commands, whose replies are written."""
+        if self.running:
+            self.deadline = 0.0
         self.running, self.replies, self._stream_read = (), None, None
         self._proceed = _do_nothing
         self.answered_at = self._services.now()

@@ -3,8 +3,8 @@
 The commands of the entry are executed in order on a copy of the store, which has first applied the
 rest of the log. A script thus sees every write that precedes it, and cannot conflict with any.
 
-All other writes wait meanwhile. So an entry has a budget of time and bytes, beyond which prepared
-batches are postponed.
+All other writes wait meanwhile. So an entry has a budget of time and bytes. When that is spent, the
+rest of the current write is postponed, and the prepared writes behind it stay in the queue.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ import logging
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from itertools import repeat
+from math import inf
 
 import msgspec
 
+from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.node.requests.preparation import Draft
 from impl.consensus.node.requests.writes import ADDRESS_PREFIX
 from impl.machine import Failure, Result
@@ -29,7 +31,7 @@ from impl.store.redis.execution.fair_scheduling import SLICE_S
 from impl.store.redis.scripts.calls import Effects
 from impl.store.redis.scripts.eval_commands import echoed, logged
 from impl.store.redis.scripts.prepared_batches import Header, ScriptRequest
-from impl.store.redis.scripts.runner import STOPPED
+from impl.store.redis.scripts.runner import STOPPED, TOO_LATE
 from impl.store.redis.services import ClientServices
 
 log = logging.getLogger("impl.redis.entry_preparation")
@@ -39,8 +41,6 @@ BUDGET_BYTES = 4 << 20
 """What the prepared batches of one entry may take: time, and bytes of effects and results."""
 MAX_ENTRY_BYTES = 28 << 20
 """No script makes an entry longer than this, since it must fit into one message."""
-STARVING = 2
-"""A batch that was postponed so often gets the budget before those that have waited less."""
 
 _NOTHING = pack(("echo", None))
 _decode_header = msgspec.msgpack.Decoder(Header).decode
@@ -64,6 +64,10 @@ class EntryPreparer:
         """Return whether there is a prepared batch among the commands."""
         return any(map(bytes.startswith, commands, repeat(HEADER)))
 
+    def refusal(self, deadline: float) -> NotDone | None:
+        """Return an error if a script with this deadline would not begin."""
+        return TOO_LATE if self._services.scripts.runners[0].is_too_late(deadline) else None
+
     def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
         """Copy the store now, and work out the entry's commands in a task."""
         for _, commands in draft.unapplied:
@@ -81,7 +85,8 @@ class _Entry:
         self._draft = draft
         self._store = services.watchers.store.copy([*draft.unapplied, (draft.time_ms, ())])
         self._logged: list[bytes] = []
-        self._entry_bytes = sum(len(c) for c in draft.commands if not c.startswith(HEADER))
+        commands = (command for write in draft.writes for command in write.commands)
+        self._entry_bytes = sum(len(c) for c in commands if not c.startswith(HEADER))
         self._spent_bytes = 0
         self._spent_s = 0.0
         self._yields_at = services.now() + SLICE_S
@@ -90,38 +95,44 @@ class _Entry:
         """Return the commands for the log."""
         with closing(self._store):
             try:
-                await self._add_all(self._draft.commands)
+                await self._add_all()
             except Exception:  # without a result, the leader would never write again
                 log.exception("cannot prepare a log entry")
                 failure = Failure("ERR", "the leader failed to prepare the command: see its log")
-                return [failing(failure)] * len(self._draft.commands)
+                return [failing(failure)] * len(self._draft.writes[0].commands)
         return self._logged
 
-    async def _add_all(self, commands: Sequence[bytes]) -> None:
-        headers = {
-            start: _decode_header(command.removeprefix(HEADER))
-            for start, command in enumerate(commands)
-            if command.startswith(HEADER)
-        }
-        starving = [start for start in headers if headers[start].postponements >= STARVING]
-        first_served = max(starving, key=lambda start: headers[start].postponements, default=0)
-        for start, header in headers.items():
-            self._execute([*commands[len(self._logged) : start], _NOTHING])
-            end = start + 1 + header.count
-            if start >= first_served:
-                await self._add_batch(header, commands[start + 1 : end])
-            self._logged += [POSTPONE] * (end - len(self._logged))
+    @property
+    def _is_spent(self) -> bool:
+        return self._spent_s > BUDGET_S or self._spent_bytes > BUDGET_BYTES
+
+    async def _add_all(self) -> None:
+        """Add writes, until the budget is spent or a script could make an earlier write late."""
+        commands: list[bytes] = []
+        max_deadline, slack_s = inf, self._services.scripts.runners[0].reserve_s / 2
+        for write in self._draft.writes:
+            if write.is_prepared and (self._is_spent or write.deadline > max_deadline):
+                break
+            max_deadline = min(max_deadline, write.deadline + slack_s)
+            commands += write.commands
+            for start, command in enumerate(write.commands, len(commands) - len(write.commands)):
+                if command.startswith(HEADER):
+                    header = _decode_header(command.removeprefix(HEADER))
+                    self._execute([*commands[len(self._logged) : start], _NOTHING])
+                    end = start + 1 + header.count
+                    await self._add_batch(header, commands[start + 1 : end], write.deadline)
+                    self._logged += [POSTPONE] * (end - len(self._logged))
         self._add(commands[len(self._logged) :])
 
-    async def _add_batch(self, header: Header, commands: Sequence[bytes]) -> None:
+    async def _add_batch(self, header: Header, commands: Sequence[bytes], deadline: float) -> None:
         """Add the commands of a batch, up to the first that must be postponed."""
         now = self._services.now
         for position, command in enumerate(commands):
-            if self._spent_s > BUDGET_S or self._spent_bytes > BUDGET_BYTES:
+            if self._is_spent:
                 return
             began_at = now()
             if position in header.scripts:
-                result = await self._add_script(header.scripts[position])
+                result = await self._add_script(header.scripts[position], deadline)
             else:
                 if began_at > self._yields_at:
                     await asyncio.sleep(0)
@@ -143,12 +154,12 @@ class _Entry:
         """Add commands, and apply them to the copy."""
         return self._store.apply(self._draft.time_ms, self._add(commands))
 
-    async def _add_script(self, request: ScriptRequest) -> Result:
+    async def _add_script(self, request: ScriptRequest, deadline: float) -> Result:
         """Run a script, add the command that takes its place, and return that command's result."""
         runner, draft = self._services.scripts.runners[0], self._draft
         async with runner.turn:
             with closing(self._store.copy()) as copy:
-                effects = await runner.run(request.job, copy, request.client)
+                effects = await runner.run(request.job, copy, request.client, deadline)
                 version = max(draft.version, self._store.timeline.version)
                 if isinstance(effects, Effects) and first_version([*effects.names]) > version:
                     effects = too_old(draft.member)

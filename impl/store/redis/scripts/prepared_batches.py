@@ -44,7 +44,7 @@ class Header(msgspec.Struct, array_like=True):
     scripts: dict[int, ScriptRequest]
     """By the position of the command that stands in for each."""
     postponements: int
-    """How often in a row the whole batch has been postponed."""
+    """Always 0. Leaders of versions 0.5 and 0.6 require it."""
 
 
 class PreparedBatch:
@@ -63,8 +63,7 @@ class PreparedBatch:
     def commands(self) -> list[bytes]:
         """Return the header and the commands."""
         commands = [self._command(*numbered) for numbered in enumerate(self._actions)]
-        postponements = self._actions[0].postponements
-        return [HEADER + pack(Header(len(commands), self._scripts, postponements)), *commands]
+        return [HEADER + pack(Header(len(commands), self._scripts, 0)), *commands]
 
     def _command(self, position: int, action: Write | Script) -> bytes:
         if isinstance(action, Write):
@@ -95,8 +94,6 @@ class PreparedBatch:
             if isinstance(action, Script) and (request := self._scripts.get(len(executed))):
                 result = await reply_of(action, request.job, result)
             executed.append(result)
-        if not executed:
-            self._actions[0].postponements += 1
         self._count(self._actions[: len(executed)])
         return [*results[:margin], *executed, *results[end:]]
 

@@ -414,7 +414,8 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
             queued_bytes=0, read=None, write=None, read_pacer=None, write_pacer=None, clock=clock
         )
         idle.prepare_with = lambda preparer: None
-        idle.time = SimpleNamespace(exact_ms=None)
+        idle.time, idle.timing = SimpleNamespace(exact_ms=None), SimpleNamespace(request_s=5)
+        idle.new_deadline = loop.time
         listener = ClientListener(
             node=cast(Node, idle),
             limits=ClientLimits(introduction_s=5),

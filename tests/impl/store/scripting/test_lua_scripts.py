@@ -279,7 +279,7 @@ class Interfering(Server):
 
     times = 0
 
-    def write(self, commands: Sequence[bytes], answer: Answer) -> None:
+    def write(self, commands: Sequence[bytes], answer: Answer, deadline=None) -> None:
         if self.times:
             self.times -= 1
             self.connect().call("INCRBY", "a", "10")

@@ -149,6 +149,122 @@ def test_postponed_commands_keep_their_order_and_do_not_starve(run_apart, monkey
     run_apart(scenario)
 
 
+async def timed(node, *words, after_s=0):
+    """Return a command's reply, and the seconds that it took."""
+    await asyncio.sleep(after_s)
+    (reply,), rounds = await send(node, [words])
+    return reply, rounds * ROUND_TRIP_S
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_waiting_scripts_keep_their_order_and_are_submitted_once(
+    run_apart, worker_takes_time, monkeypatch, place
+):
+    commands, submitted = PreparedBatch.commands, []
+    monkeypatch.setattr(PreparedBatch, "commands", lambda b: submitted.append(b) or commands(b))
+
+    async def scenario(operator, *nodes):
+        scripts = (timed(nodes[place], *SCRIPT, "0.02", after_s=n / 1e4) for n in range(40))
+        (_, took_s), *timings = await asyncio.gather(
+            timed(nodes[2], "SET", "lock", "renewed", after_s=0.1), *scripts
+        )
+        assert [reply for reply, _ in timings] == [*range(1, 41)]
+        assert len(submitted) == 40
+        assert took_s < 0.15, "another write waits for one entry, not for the queue"
+
+    run_apart(scenario)
+
+
+def test_a_write_does_not_overtake_a_script_on_which_its_node_has_given_up(
+    run_apart, worker_takes_time
+):
+    async def scenario(operator, leader, follower, _):
+        slow = asyncio.create_task(leader.ask(*SCRIPT, "0.5"))
+        await asyncio.sleep(0.1)
+        with closing(await Connection.open(f"127.0.0.1:{follower.clients}")) as connection:
+            asked = asyncio.create_task(connection.ask_all([SCRIPT]))
+            await asyncio.sleep(0.1)
+            follower.machine.context().run(follower.raft.disconnected, leader.raft.leader_id)
+            assert str((await asked)[0]).startswith("UNKNOWN")
+            assert await connection.ask_all([INCR]) == [3]
+        await slow
+
+    run_apart(scenario)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_a_script_that_cannot_end_in_time_is_refused_for_that_reason(
+    run_apart, worker_takes_time, place
+):
+    async def scenario(operator, *nodes):
+        await nodes[0].ask("SET", "brief", 1, "PX", 150)
+        replies, seconds = zip(
+            *await asyncio.gather(
+                timed(nodes[place], *SCRIPT, "3"),
+                timed(nodes[place], *SCRIPT, "3", after_s=0.1),
+                timed(nodes[place], "SET", "lock", "token", after_s=0.1),
+                timed(nodes[place], "GET", "brief", after_s=0.2),
+            ),
+            strict=True,
+        )
+        assert str(replies[1]).startswith("TRYAGAIN BUSY scripts are too slow")
+        assert (replies[0], *replies[2:]) == (1, b"OK", None)
+        assert max(seconds) < 5
+        assert "majority" not in nodes[0].logged()
+
+    run_apart(scenario, request_timeout="5s")
+
+
+def test_a_write_that_times_out_behind_a_script_names_it(run_apart, worker_takes_time, monkeypatch):
+    monkeypatch.setattr(InProcess, "is_ready", False)  # the start of a worker has no limit
+
+    async def scenario(operator, leader, *_):
+        for reply, took_s in await asyncio.gather(
+            timed(leader, *SCRIPT, "4"), timed(leader, *INCR, after_s=0.5)
+        ):
+            assert str(reply).startswith(f"TRYAGAIN BUSY the leader {leader} is busy with scripts")
+            assert took_s < 2.2
+
+    run_apart(scenario, request_timeout="2s")
+
+
+@pytest.mark.parametrize(
+    ("words", "place"), [(SCRIPT, 0), (SCRIPT, 1), (READER, 0)], ids=["leader", "follower", "reads"]
+)
+@pytest.mark.parametrize(("clients", "script_s"), [(12, 0.35), (40, 0.08)])
+def test_an_overloaded_node_keeps_completing_scripts(
+    run_apart, worker_takes_time, words, place, clients, script_s
+):
+    async def call_repeatedly(node, now):
+        timings, end = [], now() + 6
+        while now() < end:
+            timings.append(await timed(node, *words, script_s))
+        return timings
+
+    async def scenario(operator, *nodes):
+        began = (now := asyncio.get_running_loop().time)()
+        calls = (call_repeatedly(nodes[place], now) for _ in range(clients))
+        timings = [timing for timings in await asyncio.gather(*calls) for timing in timings]
+        errors = [str(reply) for reply, _ in timings if isinstance(reply, Exception)]
+        assert {error[:13] for error in errors} == {"TRYAGAIN BUSY"}
+        assert max(took_s for _, took_s in timings) < 2.1
+        assert (len(timings) - len(errors)) * script_s > 0.6 * (now() - began)
+
+    run_apart(scenario, request_timeout="2s")
+
+
+def test_scripts_that_expire_one_after_another_waste_no_entry(run_apart, worker_takes_time):
+    async def scenario(operator, leader, *_):
+        leader.server.listener.scripts.runners[0].worker.is_ready = False
+        stalled = asyncio.create_task(leader.ask(*SCRIPT, "2.2"))
+        arrivals = (timed(leader, *SCRIPT, "0.15", after_s=n / 30) for n in range(1, 120))
+        replies = [reply for reply, _ in await asyncio.gather(*arrivals)]
+        assert sum(isinstance(reply, int) for reply in replies) > 20
+        await stalled
+
+    run_apart(scenario, request_timeout="2s")
+
+
 @pytest.mark.slow
 def test_a_slow_script_that_only_reads_delays_no_writer(run_apart, worker_takes_time):
     async def scenario(operator, leader, *_):
@@ -354,7 +470,7 @@ def test_a_leader_of_an_earlier_version_is_sent_no_script(run_apart, monkeypatch
 
         commands = PreparedBatch.commands  # the version turns out only when a batch is on its way
         monkeypatch.setattr(PreparedBatch, "commands", downgrade)
-        leader.raft.prepare_with(None)
+        leader.raft._proposer.preparation.preparer = None
         await check_mixed_pipeline(follower, 4)
 
     run_apart(scenario)

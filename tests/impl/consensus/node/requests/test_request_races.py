@@ -268,14 +268,33 @@ def test_a_write_that_is_queued_again_times_out_before_newer_ones() -> None:
 def test_a_write_is_not_forwarded_again_after_its_deadline() -> None:
     cluster, leader, follower, _ = begin(request_timeout="800ms")
     cluster.lost = {(follower, leader)}
-    older = cluster.write(follower, b"SET", b"a", b"1")
+    cluster.write(follower, b"SET", b"older", b"1")
     cluster.run(0.5)
-    newer = cluster.write(follower, b"SET", b"a", b"2")
+    cluster.write(follower, b"SET", b"newer", b"1")
     for wait_s in 0.1, 0.4:  # after the first refusal, they share a message
         cluster.run(wait_s)
+        cluster.lost = {(follower, leader)} if wait_s == 0.1 else set()
         refuse_forwarded_writes(cluster, leader, follower)
-    assert (older.is_void, newer.is_void) == (True, False)
     cluster.check_recovery()
+    assert cluster.result(cluster.read(leader, b"MGET", b"older", b"newer")) == [None, b"1"]
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_a_write_times_out_although_a_newer_one_shares_its_batch(place) -> None:
+    cluster, *members = begin(election_timeout_min="2s", election_timeout_max="3s")
+    node, outcomes = cluster.nodes[members[place]], []
+    cluster.lost = cluster.ways(members[0], out=False)
+
+    def write_both() -> None:
+        for left_s in 0.2, 0.8:
+            write = [command(b"SET", b"b", b"1")]
+            node.write(write, outcomes.append, deadline=node.clock.now() + left_s)
+
+    cluster.call(members[place], write_both)
+    cluster.run(0.5)
+    assert [*map(type, outcomes)] == [Unknown]
+    cluster.check_recovery()
+    assert len(outcomes) == 2
 
 
 def test_replicated_write_that_times_out_is_not_reported_as_rejected() -> None:

@@ -12,7 +12,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from impl.consensus.clock.cluster import ClusterClock
-from impl.consensus.clock.local import LoopClock
+from impl.consensus.clock.local import LoopClock, Timing
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import NotDone
 from impl.store.data.batch_header import PREPARED_SINCE
@@ -38,6 +38,8 @@ class Node:
         self.server = Server()
         self.clock = LoopClock(asyncio.get_running_loop())
         self.time = ClusterClock(self.clock, 1, lambda *_: False)
+        self.timing = Timing()
+        self.new_deadline = lambda: self.clock.now() + self.timing.request_s
         self.queued_bytes = 0
         self.read_pacer = self.write_pacer = Pacer(self.clock, None, 0.01, lambda: None)
         self.has_leader = True
@@ -49,12 +51,12 @@ class Node:
     def prepare_with(self, preparer):
         """Do nothing: only whole servers prepare batches."""
 
-    def write(self, commands, answer):
+    def write(self, commands, answer, deadline=None):
         self.requests += 1
         execute = self.server.write if self.has_leader else lambda _, answer: answer(NO_QUORUM)
         self.clock.call_soon(lambda: execute(commands, answer))
 
-    def read(self, queries, answer, awaits_tick=True):
+    def read(self, queries, answer, awaits_tick=True, deadline=None):
         self.requests += 1
         execute = self.server.read if self.has_leader else lambda _, answer: answer(NO_QUORUM)
         self.clock.call_soon(lambda: execute(queries, answer))

@@ -1,0 +1,59 @@
+"""A command ends within ``request-timeout``, however many requests it makes to its node."""
+
+from __future__ import annotations
+
+import asyncio
+
+from impl.store.redis.execution import fair_scheduling
+from impl.store.redis.execution.fair_scheduling import LARGE
+
+SETTINGS = {"request_timeout": "1s", "election_timeout_min": "2s", "election_timeout_max": "3s"}
+
+
+async def ask_all(node, *commands):
+    """Send each command on a connection of its own; return the replies and the seconds in all."""
+    began = (now := asyncio.get_running_loop().time)()
+    return await asyncio.gather(*(node.ask(*words) for words in commands)), now() - began
+
+
+def test_a_read_that_awaits_its_leader_and_then_a_tick(run_scenario):
+    async def scenario(operator, *nodes):
+        leader, follower, _ = operator.by_role()
+        loop = asyncio.get_running_loop()
+        await leader.ask("SET", "k", 1, "PX", 300)
+        await asyncio.sleep(0.1)
+        for node in nodes:
+            node.disk.hangs = True
+        leader.machine.pause()
+        loop.call_later(0.7, leader.machine.resume)
+        (reply,), took_s = await ask_all(follower, ("GET", "k"))
+        assert "a key is due to expire" in reply
+        assert took_s < 1.2
+
+    run_scenario(scenario, **SETTINGS)
+
+
+def test_large_writes_that_wait_for_each_other_without_a_majority(run_scenario, monkeypatch):
+    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1)
+
+    async def scenario(operator, *_):
+        leader, *followers = operator.by_role()
+        await leader.ask("SET", "k", 1)
+        for node in followers:
+            node.lose_power()
+        replies, took_s = await ask_all(leader, *4 * [("SET", "k", bytes(LARGE))])
+        assert sorted(reply.split()[0] for reply in replies) == [*3 * ["TRYAGAIN"], "UNKNOWN"]
+        assert took_s < 1.2
+
+    run_scenario(scenario, **SETTINGS)
+
+
+def test_large_writes_may_wait_longer_while_those_before_them_succeed(run_scenario, monkeypatch):
+    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1)
+
+    async def scenario(operator, node):
+        node.disk.takes_s = 0.2, 0.2
+        replies, took_s = await ask_all(node, *8 * [("SET", "k", bytes(LARGE))])
+        assert (replies, took_s > 1.3) == (8 * [b"OK"], True)
+
+    run_scenario(scenario, 1, **SETTINGS)
