@@ -19,6 +19,7 @@ from typing import Any
 from unittest.mock import patch
 
 from benchmarks.common import replace_between
+from benchmarks.store.load_generator import RATE_LIMITER
 from checked_raft import command
 from checked_raft.testing import Simulation
 from impl.client.connection import Connection
@@ -40,11 +41,6 @@ DEFAULTS = {
     "snapshot_entries": "100000",
 }
 """The defaults of a real server, where those of the simulator differ."""
-RATE_LIMITER = """
-local count = redis.call('INCR', KEYS[1])
-if count == 1 then redis.call('EXPIRE', KEYS[1], 600) end
-return count
-"""
 
 
 @dataclass(frozen=True)

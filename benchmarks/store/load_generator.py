@@ -24,6 +24,12 @@ import uvloop
 KEYS = 10_000
 VALUE = b"x" * 128
 WARM_UP_S = 0.5
+RATE_LIMITER = """
+local count = redis.call('INCR', KEYS[1])
+if count == 1 then redis.call('EXPIRE', KEYS[1], 600) end
+return count
+"""
+EVAL = b"*4\r\n$4\r\nEVAL\r\n$%d\r\n%b\r\n$1\r\n1\r\n" % (len(RATE_LIMITER), RATE_LIMITER.encode())
 
 
 @dataclass(slots=True)
@@ -86,7 +92,9 @@ class Resp(Loop):
         self.reader = hiredis.Reader()
 
     def request(self, key: bytes) -> bytes:
-        """Encode a SET or a GET."""
+        """Encode a SET, a GET, or a call of the rate limiter."""
+        if self.operation == "script":
+            return b"%b$%d\r\n%b\r\n" % (EVAL, len(key), key)
         if self.operation == "get":
             return b"*2\r\n$3\r\nGET\r\n$%d\r\n%b\r\n" % (len(key), key)
         head = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(key), key)
@@ -213,7 +221,7 @@ def main() -> None:
     )
     parser.add_argument("address", help="host:port")
     parser.add_argument("--protocol", choices=sorted(PROTOCOLS), default="resp")
-    parser.add_argument("--operation", choices=["set", "get"], default="set")
+    parser.add_argument("--operation", choices=["set", "get", "script"], default="set")
     parser.add_argument("--connections", type=int, default=64)
     parser.add_argument("--seconds", type=float, default=3.0)
     options = parser.parse_args()

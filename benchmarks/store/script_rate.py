@@ -1,0 +1,69 @@
+"""``python -m benchmarks.store.script_rate``: compare the scripts per second with those of Redis.
+
+Clients call a rate limiter in a closed loop: at the leader of three nodes, at a follower, and at
+one Redis that makes each write durable before it replies.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from benchmarks.common import ROOT, machine, replace_between
+from benchmarks.store.cluster import ask, leader_of, processes, running, wait_for
+from benchmarks.store.load_generator import RATE_LIMITER
+from benchmarks.store.server import Served, measure
+from impl.store.cli.local_cluster import HOST, LocalCluster, choose_ports
+
+CLIENTS = (16, 128, 512)
+
+
+def row(title: str, port: int, seconds: float) -> str:
+    """Run each load at one port, once a first script has succeeded there."""
+    wait_for(lambda: isinstance(ask(port, "EVAL", RATE_LIMITER, 1, "first"), int), title)
+    served = Served(f"{HOST}:{port}", "resp", pids=())
+    cells = (str(measure(served, "script", clients, seconds)) for clients in CLIENTS)
+    return f"| {title} | {' | '.join(cells)} |"
+
+
+def table(folder: Path, seconds: float) -> Iterator[str]:
+    """Yield each line of the table as soon as it is measured."""
+    yield f"{machine()}\n"
+    yield f"| rate limiter | {' | '.join(f'{clients} clients' for clients in CLIENTS)} |"
+    yield "|---" * (1 + len(CLIENTS)) + "|"
+    with running(LocalCluster.open(folder / "ours", size=3, port=17000)) as nodes:
+        leader = leader_of(nodes)
+        follower = next(member for member in nodes.ports if member != leader)
+        yield row("this server, at the leader", nodes.ports[leader].clients, seconds)
+        yield row("this server, at a follower", nodes.ports[follower].clients, seconds)
+    if (program := shutil.which("redis-server")) is None:
+        yield "| Redis | not installed: `apt-get install redis-server` | | |"
+        return
+    port = choose_ports(1, 27000)[0].clients
+    command = [program, "--bind", HOST, "--port", str(port), "--dir", str(folder), "--save", ""]
+    with processes([[*command, "--appendonly", "yes", "--appendfsync", "always"]], folder):
+        yield row("one Redis, `appendfsync always`", port, seconds)
+
+
+def main() -> None:
+    """Print the table, and save it with ``--write``."""
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.store.script_rate", description=__doc__
+    )
+    parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
+    parser.add_argument("--seconds", type=float, default=10.0, help="duration of each load")
+    options = parser.parse_args()
+    lines = []
+    with tempfile.TemporaryDirectory(dir=ROOT) as folder:
+        for line in table(Path(folder), options.seconds):
+            print(line, flush=True)
+            lines.append(line)
+    if options.write:
+        replace_between("<!-- begin: scripts -->", "<!-- end: scripts -->", "\n".join(lines))
+
+
+if __name__ == "__main__":
+    main()
