@@ -52,6 +52,7 @@ class Applier:
         self.is_restoring = False
         """Whether a snapshot is being loaded; the state machine is not used meanwhile."""
         self.is_paused = False
+        self.needs_own_callback = False
         self.index = Index(0)
         """The last entry that was applied."""
         self._stamp_ms = 0
@@ -70,7 +71,7 @@ class Applier:
         """
         if self._is_due or not self._has_work():
             return
-        if is_writing or self.reads.confirming:
+        if is_writing or self.reads.confirming or self.needs_own_callback:
             self._is_due = True
             self.clock.call_soon(self._run_guarded)
         else:

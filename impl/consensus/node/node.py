@@ -14,6 +14,7 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
+from math import inf
 from random import Random
 from typing import assert_never
 
@@ -31,6 +32,7 @@ from impl.consensus.node.leadership.timers import Timers
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.persistence import HANGS_S, Persistence
 from impl.consensus.node.receiving import Receiver
+from impl.consensus.node.requests.deadlines import Deadlines
 from impl.consensus.node.requests.forwarding import Forwarding
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import Answer, NotDone, PendingRead, PendingWrite
@@ -118,6 +120,7 @@ class Node:
         """Create a node; ``on_failure`` is called with the reason if it stops by itself."""
         self.clock = clock
         self.timing = timing
+        self.deadlines = Deadlines(clock.now, timing.request_s)
         self._version = version
         """The wire version that this node announces."""
         self.time = ClusterClock(clock, server.server_id, self._send)
@@ -142,8 +145,7 @@ class Node:
         self._reads = Reads(core, clock, self.read_pacer, last_id, timing.retry_s)
         self._writes = Writes(
             core,
-            clock,
-            timing,
+            self.deadlines,
             limits,
             self.write_pacer,
             self._schedule_turn,
@@ -346,6 +348,10 @@ class Node:
         """Have entries with conditional commands prepared; see ``requests.preparation``."""
         self._proposer.preparation.use(preparer)
 
+    def apply_in_own_callbacks(self) -> None:
+        """Apply every entry at the same depth of the stack, whatever has caused its commit."""
+        self._applying.needs_own_callback = True
+
     def start(self) -> None:
         """Start the node, for the first time or after a crash."""
         self._core.restart(self._core.server)
@@ -387,7 +393,7 @@ class Node:
     def _refuse_all(self, refusal: NotDone) -> None:
         """Fail all pending requests, and reject new ones."""
         self.refusal = refusal
-        self._fail_until(float("inf"), lambda: refusal, refusal.reason)
+        self._fail_until(inf, lambda: refusal, refusal.reason)
         self._probes.refuses(refusal)
 
     def _fail_until(
@@ -400,13 +406,7 @@ class Node:
 
     # --- Requests ---------------------------------------------------------------------------
 
-    def new_deadline(self) -> float:
-        """Return the deadline of a request that begins now; see ``requests.pending``."""
-        return self.clock.now() + self.timing.request_s
-
-    def write(
-        self, commands: Sequence[bytes], answer: Answer, *, deadline: float | None = None
-    ) -> None:
+    def write(self, commands: Sequence[bytes], answer: Answer, *, deadline: float = inf) -> None:
         """Submit commands to be applied in order; ``answer`` is called once, now or later.
 
         Two calls are ordered only if the second is made after the first is answered. Give a
@@ -414,10 +414,10 @@ class Node:
         """
         if self.refusal is not None:
             answer(self.refusal)
-        elif deadline is not None and deadline <= self.clock.now():
+        elif deadline <= self.clock.now():
             self.clock.call_soon(partial(answer, self.explain()))
         else:
-            self._writes.add(PendingWrite(commands, deadline or self.new_deadline(), answer))
+            self._writes.add(PendingWrite(commands, min(deadline, self.deadlines.new()), answer))
 
     def read(
         self,
@@ -425,7 +425,7 @@ class Node:
         answer: Answer,
         *,
         awaits_tick: bool = True,
-        deadline: float | None = None,
+        deadline: float = inf,
     ) -> None:
         """Answer queries from a state that is not older than this call (linearizable, §8).
 
@@ -435,7 +435,7 @@ class Node:
         if self.refusal is not None:
             answer(self.refusal)
             return
-        deadline = deadline or self.new_deadline()
+        deadline = min(deadline, self.deadlines.new())
         self._reads.waiting.append(PendingRead(queries, deadline, answer, awaits_tick))
         if self.read_pacer.may_send():
             self._schedule_turn()

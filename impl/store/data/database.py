@@ -361,15 +361,8 @@ class Database:
 
     def drop(self) -> None:
         """Discard all keys without recording changes."""
-        self._release(partial(self._replace, ShardedMap(), SortedList(), 0, 0))
-
-    def close(self) -> None:
-        """Free the keys and the reference cycles of a database that is never used again."""
-        self._release(vars(self).clear)
-
-    def _release(self, forget_records: Callable[[], None]) -> None:
         shards = self.records.release_shards() if len(self.records) > MAX_EVENTS else []
-        forget_records()
+        self._replace(ShardedMap(), SortedList(), 0, 0)
         if shards:
             free(shards)
 

@@ -26,7 +26,7 @@ from impl.store.data.dry_run import Meter
 from impl.store.data.limits import StoreLimits
 from impl.store.data.operations import OPERATIONS
 from impl.store.data.preconditions import for_leader, for_log
-from impl.store.data.revisions import FORMAT, Position, Timeline
+from impl.store.data.revisions import FORMAT, MAX_EVENTS, Position, Timeline
 from impl.store.data.sessions_copy import SessionsCopy
 
 __all__ = ["Failure", "KeyValueStore", "Result", "StateMachine", "decode_result", "encode_result"]
@@ -331,7 +331,9 @@ class KeyValueStore:
         self._all.clear()
         self._reads.clear()
         for database in self._databases:
-            database.close()
+            if len(database.records) > MAX_EVENTS:  # it may have to be freed in the background
+                database.drop()
+            vars(database).clear()
 
     # --- A new cluster begins with the state of another one -------------------------------------
 

@@ -11,6 +11,7 @@ It takes the ``command`` or ``query`` of an action only when all earlier batches
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import TypeAlias, cast, final
 
 import msgspec
@@ -52,6 +53,8 @@ class Admin(msgspec.Struct, frozen=True):
 class _Notes(msgspec.Struct, eq=False, kw_only=True):
     cached_keys: Sequence[bytes] = ()
     """The keys that it reads, if the client is to be notified when they change."""
+    deadline: float = inf
+    """Set when a batch first begins with it; see ``impl.consensus.node.requests.deadlines``."""
 
 
 class _Request(_Notes):

@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from math import inf
 from typing import TypeVar
 
 from impl.consensus.node.node import Node
@@ -99,9 +100,8 @@ class ClientServices:
             lambda: self.node.time.is_ahead,
             self.limits.memory,
         )
-        request_s = self.node.timing.request_s
         self.scripts = Scripts(
-            [ScriptRunner(self.new_worker(), host, self.now, request_s) for _ in range(2)],
+            [ScriptRunner(self.new_worker(), host, self.node.deadlines) for _ in range(2)],
             store,
             self.node.time.exact_ms,
             self.node.read,
@@ -128,7 +128,7 @@ class ClientServices:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def _confirm_reads(
-        self, queries: Sequence[object], answer: Answer, deadline: float | None = None
+        self, queries: Sequence[object], answer: Answer, deadline: float = inf
     ) -> None:
         """Confirm with the Raft node that a batch of reads is linearizable, then call ``answer``.
 

@@ -10,15 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import assert_never
 
-from impl.consensus.node.requests.pending import (
-    BUSY,
-    Done,
-    NotDone,
-    Outcome,
-    PendingWrite,
-    Unknown,
-    fail_overdue,
-)
+from impl.consensus.node.requests.deadlines import fail_overdue
+from impl.consensus.node.requests.pending import BUSY, Done, NotDone, Outcome, PendingWrite, Unknown
 from impl.consensus.node.requests.writes import Writes
 from impl.consensus.transport.wire import (
     Forward,

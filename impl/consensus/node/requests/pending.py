@@ -1,16 +1,11 @@
-"""Pending client requests and their outcomes.
-
-**The rule for deadlines.** A request gets one deadline when it begins, and each of its steps
-inherits that. The node fails it within ``Timing.retry_s`` of its deadline, wherever it waits, and
-whatever becomes of the requests that share its batch.
-"""
+"""Pending client requests and their outcomes."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, MutableSequence, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -53,7 +48,7 @@ class Submit(Protocol):
     """The signature of ``Node.read`` and ``Node.write``."""
 
     def __call__(
-        self, items: Sequence[bytes], answer: Answer, /, *, deadline: float | None = None
+        self, items: Sequence[bytes], answer: Answer, /, *, deadline: float = ...
     ) -> None: ...
 
 
@@ -112,24 +107,3 @@ class Batch:
     term: Term
     index: Index
     writes: Sequence[PendingWrite]
-
-
-Request = TypeVar("Request", PendingWrite, PendingRead)
-
-
-def fail_overdue(writes: Sequence[PendingWrite], now: float, outcome: Unknown) -> bool:
-    """Fail the writes of a sent batch whose deadline has passed; return whether all have."""
-    overdue = [write for write in writes if write.deadline <= now]
-    for write in overdue:
-        write.fail(outcome)
-    return len(overdue) == len(writes)
-
-
-def take_overdue(requests: MutableSequence[Request], now: float) -> list[Request]:
-    """Remove and return the requests whose deadline has passed."""
-    overdue = [request for request in requests if request.deadline <= now]
-    if overdue:
-        timely = [request for request in requests if request.deadline > now]
-        requests.clear()
-        requests.extend(timely)
-    return overdue

@@ -17,7 +17,8 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import Protocol
 
-from impl.consensus.node.requests.pending import NotDone, PendingWrite
+from impl.consensus.node.requests.deadlines import TOO_LATE
+from impl.consensus.node.requests.pending import PendingWrite
 from impl.consensus.node.requests.writes import Writes, commands_in
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Log, Server, Term
@@ -51,9 +52,6 @@ class Preparer(Protocol):
 
     def is_needed(self, commands: Sequence[bytes]) -> bool:
         """Return whether there are commands that ``decide`` cannot resolve."""
-
-    def refusal(self, deadline: float) -> NotDone | None:
-        """Return the error for a write that needs this preparer, if too little time is left."""
 
     def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
         """Call ``done`` later, with one command for each of the first write, or of several.
@@ -89,10 +87,11 @@ class Preparation:
 
     def refuse_late(self) -> None:
         """Fail the first writes if they could expire during a preparation, and so waste it."""
-        while self.preparer and (queue := self._writes.queue) and queue[0].is_prepared:
-            if (refusal := self.preparer.refusal(queue[0].deadline)) is None:
+        writes = self._writes
+        while writes.queue and (first := writes.queue[0]).is_prepared:
+            if writes.deadlines.allowed_s(first.deadline):
                 return
-            self._writes.fail(self._writes.take_first(1), refusal)
+            writes.fail(writes.take_first(1), TOO_LATE)
 
     def begin(self, server: Server, draft: Draft) -> None:
         """Start to prepare the writes at the head of the queue."""

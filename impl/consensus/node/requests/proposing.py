@@ -116,7 +116,7 @@ class Proposer:
             version, member = self._oldest_recipient()
             draft = Draft(
                 time_ms=now_ms,
-                writes=writes,
+                writes=self.writes.deadlines.sharing_entry(writes),
                 unapplied=unapplied,
                 version=version,
                 member=member,

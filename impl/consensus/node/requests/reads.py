@@ -10,8 +10,9 @@ from typing import assert_never
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.core import RaftCore
+from impl.consensus.node.requests.deadlines import take_overdue
 from impl.consensus.node.requests.pacing import Pacer
-from impl.consensus.node.requests.pending import NotDone, PendingRead, take_overdue
+from impl.consensus.node.requests.pending import NotDone, PendingRead
 from spec._util.fast_replace import replace
 from spec.events import ReadReady, ReadRefused, ReadRequest
 from spec.leader import has_committed_in_term

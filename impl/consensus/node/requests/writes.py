@@ -19,20 +19,11 @@ from math import inf
 
 import msgspec
 
-from impl.consensus.clock.local import LoopClock, Timing
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.limits import Limits
+from impl.consensus.node.requests.deadlines import Deadlines, fail_overdue, take_overdue
 from impl.consensus.node.requests.pacing import Pacer
-from impl.consensus.node.requests.pending import (
-    Answer,
-    Batch,
-    Done,
-    NotDone,
-    PendingWrite,
-    Unknown,
-    fail_overdue,
-    take_overdue,
-)
+from impl.consensus.node.requests.pending import Answer, Batch, Done, NotDone, PendingWrite, Unknown
 from impl.machine import Result
 from spec.events import ClientRequestAccepted
 from spec.log import last_index
@@ -66,8 +57,7 @@ class Writes:
     """The writes of one node's clients, and of peers that forwarded theirs."""
 
     core: RaftCore
-    clock: LoopClock
-    timing: Timing
+    deadlines: Deadlines
     limits: Limits
     pacer: Pacer
     schedule_turn: Callable[[], None]
@@ -100,7 +90,7 @@ class Writes:
     ) -> None:
         """Queue a write that is valid only in the term that this node now leads."""
         if self.core.leads and self.core.stopped is None:
-            deadline = self.clock.now() + self.timing.request_s
+            deadline = self.deadlines.new()
             self.add(PendingWrite(commands, deadline, answer, is_for_leader=True, source=source))
         else:
             answer(self.core.not_leading())
@@ -176,7 +166,7 @@ class Writes:
         A late one fails instead, and so does one that is not this node's to forward.
         """
         for write in writes:
-            if write.deadline <= self.clock.now() or write.is_for_leader:
+            if write.deadline <= self.deadlines.now() or write.is_for_leader:
                 write.fail(reason)
             else:
                 insort(self.queue, write, key=lambda queued: queued.deadline)
@@ -241,8 +231,7 @@ class Writes:
             self.retry(lost, NotDone("another leader has replaced the entry"))
         if batches and batches[0].index == index and batches[0].term == term:
             writes = batches.popleft().writes
-            arrived_at = writes[0].deadline - self.timing.request_s
-            self.committed(self.clock.now() - arrived_at)
+            self.committed(self.deadlines.new() - writes[0].deadline)  # the age of the first
             self.distribute(writes, results, index)
 
     def on_covered(self, index: Index) -> None:

@@ -10,7 +10,8 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
-from typing import assert_never
+from math import inf
+from typing import assert_never, cast
 
 from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown
 from impl.machine import Result
@@ -68,13 +69,16 @@ class Pipeline:
         """The commands in flight, until their replies are written."""
         self.replies: Iterator[bytes] | None = None
         """Builds each reply, and evaluates each read, only when there is room for it."""
-        self.answered_at = -float("inf")
-        self.deadline = 0.0
-        """That of the running commands, or of those that were put back; else 0."""
+        self.answered_at = -inf
         self._stream_read: StreamRead | None = None
         self.tracker: Tracker | None = None
         self._large_write: Callable[[], None] | None = None
         """Begins the running commands, if they were put into ``LargeWriteQueue``."""
+
+    @property
+    def _first(self) -> Read | Write | Script:
+        """The command whose deadline is that of all running ones."""
+        return cast("Read | Write | Script", self.running[0])
 
     # --- From commands to requests --------------------------------------------------------------
 
@@ -86,7 +90,8 @@ class Pipeline:
         if type(action) is Unparsed:
             action = self._now(action)
         self.running = running = [action]
-        self.deadline = self.deadline or services.node.new_deadline()
+        if type(action) not in (Local, Admin) and self._first.deadline == inf:
+            self._first.deadline = services.node.deadlines.new()
         if self._session.tracking is not None and self.tracker is None:
             self.tracker = Tracker(services, client, self)
         if self.tracker is not None:
@@ -126,9 +131,8 @@ class Pipeline:
             self.replies = self._failures(services.refusal)
             return
         if self.tracker is not None:
-            self.tracker.hold(running, self.deadline)
-        end = partial(self._end_script, action, running)
-        services.in_background(scripts.run(action, self.deadline), end)
+            self.tracker.hold(running)
+        services.in_background(scripts.run(action), partial(self._end_script, action, running))
 
     def _end_script(self, action: Script, running: list[Action], outcome: Outcome | None) -> None:
         """Reply to a script that has run at this node, or queue it for the leader."""
@@ -204,13 +208,13 @@ class Pipeline:
             if services.node.time.is_ahead:
                 commands = [*map(refuse_unix_time, commands)]
         if self.tracker is not None:
-            self.tracker.hold(running, self.deadline)
+            self.tracker.hold(running)
             commands = self.tracker.enclose(commands)
         idle_s = services.now() - self.answered_at
         if cost > LARGE:
             self._write_large(requester, commands, cost)
         elif is_prepared:
-            services.writes.add_alone(requester, commands, idle_s, self.deadline)
+            services.writes.add_alone(requester, commands, idle_s, self._first.deadline)
         else:
             services.writes.add(requester, commands, cost, idle_s)
 
@@ -228,8 +232,8 @@ class Pipeline:
 
         def begin() -> None:
             if queue.is_moving:
-                self.deadline = node.new_deadline()
-            node.write(commands, answer, deadline=self.deadline)
+                self._first.deadline = node.deadlines.new()
+            node.write(commands, answer, deadline=self._first.deadline)
 
         self._large_write = begin
         queue.take(cost, begin)
@@ -240,7 +244,7 @@ class Pipeline:
         """Reply to writes with their results, or to confirmed reads from the store."""
         services = self._services
         if services.is_log_late and any(map(self._awaits_tick, self.running)):
-            services.node.read((), self.end, deadline=self.deadline)
+            services.node.read((), self.end, deadline=self._first.deadline)
         else:
             self.replies = self._rendered(iter(results), services.query)
             self._proceed()
@@ -295,8 +299,6 @@ class Pipeline:
 
     def finish(self) -> None:
         """End the running commands, whose replies are written."""
-        if self.running:
-            self.deadline = 0.0
         self.running, self.replies, self._stream_read = (), None, None
         self._proceed = _do_nothing
         self.answered_at = self._services.now()

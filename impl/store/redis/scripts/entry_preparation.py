@@ -14,11 +14,9 @@ import logging
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from itertools import repeat
-from math import inf
 
 import msgspec
 
-from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.node.requests.preparation import Draft
 from impl.consensus.node.requests.writes import ADDRESS_PREFIX
 from impl.machine import Failure, Result
@@ -31,7 +29,7 @@ from impl.store.redis.execution.fair_scheduling import SLICE_S
 from impl.store.redis.scripts.calls import Effects
 from impl.store.redis.scripts.eval_commands import echoed, logged
 from impl.store.redis.scripts.prepared_batches import Header, ScriptRequest
-from impl.store.redis.scripts.runner import STOPPED, TOO_LATE
+from impl.store.redis.scripts.runner import STOPPED
 from impl.store.redis.services import ClientServices
 
 log = logging.getLogger("impl.redis.entry_preparation")
@@ -63,10 +61,6 @@ class EntryPreparer:
     def is_needed(self, commands: Sequence[bytes]) -> bool:
         """Return whether there is a prepared batch among the commands."""
         return any(map(bytes.startswith, commands, repeat(HEADER)))
-
-    def refusal(self, deadline: float) -> NotDone | None:
-        """Return an error if a script with this deadline would not begin."""
-        return TOO_LATE if self._services.scripts.runners[0].is_too_late(deadline) else None
 
     def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
         """Copy the store now, and work out the entry's commands in a task."""
@@ -107,13 +101,11 @@ class _Entry:
         return self._spent_s > BUDGET_S or self._spent_bytes > BUDGET_BYTES
 
     async def _add_all(self) -> None:
-        """Add writes, until the budget is spent or a script could make an earlier write late."""
+        """Add writes, up to the first prepared one for which no budget is left."""
         commands: list[bytes] = []
-        max_deadline, slack_s = inf, self._services.scripts.runners[0].reserve_s / 2
         for write in self._draft.writes:
-            if write.is_prepared and (self._is_spent or write.deadline > max_deadline):
+            if write.is_prepared and self._is_spent:
                 break
-            max_deadline = min(max_deadline, write.deadline + slack_s)
             commands += write.commands
             for start, command in enumerate(write.commands, len(commands) - len(write.commands)):
                 if command.startswith(HEADER):

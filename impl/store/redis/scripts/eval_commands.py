@@ -106,39 +106,36 @@ class Scripts:
 
     # --- Running a script at this node ----------------------------------------------------------
 
-    async def run(self, action: Script, deadline: float = inf) -> Outcome | None:
+    async def run(self, action: Script) -> Outcome | None:
         """Handle SCRIPT, EVAL or a related command. Return ``None`` if the leader must run it."""
         try:
             if action.is_management:
-                return await self._manage(action.args, deadline)
+                return await self._manage(action)
             job = self.job(action)
         except Refused as refused:
             return _done(refused.failure)
         turn = self._turns.setdefault(b"".join(action.args[3:4]), asyncio.Lock())
         async with turn if self.needs_log(action) else nullcontext():
             for _ in range(ATTEMPTS):
-                if (outcome := await self._attempt(job, action, deadline)) != CONFLICT:
+                if (outcome := await self._attempt(job, action)) != CONFLICT:
                     return outcome
         return CONFLICT
 
-    async def _attempt(self, job: Job, action: Script, deadline: float) -> Outcome | None:
+    async def _attempt(self, job: Job, action: Script) -> Outcome | None:
         """Run a script on a recent state. Only an old leader is sent its changes."""
-        if not isinstance(
-            read := await outcome_of(partial(self.read, (), deadline=deadline)), Done
-        ):
+        read = await outcome_of(partial(self.read, (), deadline=action.deadline))
+        if not isinstance(read, Done):
             return read
-        effects = await self._run_here(job, action, deadline)
+        effects = await self._run_here(job, action)
         if action.call is None and isinstance(effects, Failure):
             return _done(effects)
         if action.call is None and isinstance(effects, Effects) and not effects.changes:
             return _done(await reply_of(action, job, echoed(effects, action.is_cached)))
         if action.call is None and job.name in self._known:
             self._known[job.name].writes = True
-        if self.leader_prepares():
-            return None
-        return await self._commit(job, action, effects, deadline)
+        return None if self.leader_prepares() else await self._commit(job, action, effects)
 
-    async def _run_here(self, job: Job, action: Script, deadline: float) -> Effects | Failure:
+    async def _run_here(self, job: Job, action: Script) -> Effects | Failure:
         """Run a script on the state that this node has applied."""
         store, (first, second) = self.store, self.runners
         runner = second if self.leads() or first.is_slow else first
@@ -150,17 +147,15 @@ class Scripts:
                 copy.timeline.saved_at_ms = 0  # only the log skips revisions after a restore
                 copy.apply(time_ms, ())
                 copy.timeline.clock_ms = now_ms
-                return await runner.run(job, copy, action.client, deadline)
+                return await runner.run(job, copy, action.client, action.deadline)
 
-    async def _commit(
-        self, job: Job, action: Script, effects: Effects | Failure, deadline: float
-    ) -> Outcome:
+    async def _commit(self, job: Job, action: Script, effects: Effects | Failure) -> Outcome:
         """Write a script's changes, unless a key that it has named has changed."""
         seen = effects if isinstance(effects, Effects) else Effects()
         watched = [unchanged(*key, at) for key, at in seen.revisions.items() if at is not None]
         guarded = pack(("exec", watched, [logged(effects, action.call, action.is_cached)]))
         commands = [REVISION, conditional(guarded, [*seen.names], job.max_value), REVISION]
-        written = await outcome_of(partial(self.write, commands, deadline=deadline))
+        written = await outcome_of(partial(self.write, commands, deadline=action.deadline))
         if not isinstance(written, Done):
             return written
         before, result, after = cast(list[Any], written.results)
@@ -235,15 +230,14 @@ class Scripts:
             size -= len(known.pop(next(iter(known))).source)
         return name
 
-    async def _manage(self, args: list[bytes], deadline: float) -> Outcome:
+    async def _manage(self, action: Script) -> Outcome:
         """Handle SCRIPT. The cache is this node's own; clients reload after NOSCRIPT."""
-        match args[1].upper():
+        match (args := action.args)[1].upper():
             case b"KILL":
                 return await self.kill(0)
             case b"LOAD":
                 check = b"do return end " + without_shebang(args[2])[0]  # compiled but not executed
-                job = Job(check, [], [], False, 0)
-                effects = await self._run_here(job, Script(2, 0, args), deadline)
+                effects = await self._run_here(Job(check, [], [], False, 0), action)
                 problem = effects if isinstance(effects, Failure) else decode_result(effects.reply)
                 return _done(problem or self._cache(args[2]))
             case b"EXISTS":

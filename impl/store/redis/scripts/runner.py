@@ -2,10 +2,6 @@
 
 Nothing else changes the copy, so a script sees one state. A script that meets a limit or is killed
 has no effects, and so changes nothing.
-
-A script must end a little before the deadline of its request, so that its entry can still commit.
-In an overloaded queue, each would begin with too little time left, and none would complete. So
-after a script was stopped for its deadline, those that have used half of their time do not begin.
 """
 
 from __future__ import annotations
@@ -18,15 +14,13 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable
 from contextlib import suppress
-from math import inf
 from pathlib import Path
 from time import monotonic
 
 import msgspec
 
-from impl.consensus.node.requests.pending import BUSY, NotDone
+from impl.consensus.node.requests.deadlines import TOO_LATE, Deadlines
 from impl.machine import Failure
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import shown
@@ -44,13 +38,10 @@ PAUSE_S = 0.5
 """A longer pause of the whole node counts only as this much of a script's time."""
 TURN_S = 0.004
 """How long a script may occupy the event loop, apart from one slow command."""
-RESERVE = 0.1
-"""The share of ``request-timeout`` that a script leaves for the commit and the reply."""
 LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 """The levels of ``redis.log``."""
 KILLED = Failure("ERR", "Script killed by user with SCRIPT KILL: it has changed nothing")
 STOPPED = Failure("TRYAGAIN", "SHUTDOWN this node is shutting down")
-TOO_LATE = NotDone("scripts are too slow or too many for this to end within request-timeout", BUSY)
 TIMED_OUT = Failure(
     "ERR",
     f"the script was stopped after {MAX_LUA_S:g} s of CPU time in Lua or {MAX_ELAPSED_S:g} s "
@@ -63,29 +54,21 @@ _decode = msgspec.msgpack.Decoder(Progress).decode
 class ScriptRunner:
     """Runs one script at a time. Hold ``turn`` while you copy the store and call ``run``."""
 
-    def __init__(
-        self, worker: Worker, host: Host, now: Callable[[], float] = monotonic, request_s: float = 0
-    ) -> None:
+    def __init__(self, worker: Worker, host: Host, deadlines: Deadlines) -> None:
         self.worker = worker
-        self.reserve_s = RESERVE * request_s
         self.turn = asyncio.Lock()
-        self._host, self._now, self._request_s = host, now, request_s
-        self._min_deadline = -inf
+        self._host, self._deadlines, self._now = host, deadlines, deadlines.now
         self._client = 0
         self._elapsed_s = self._allowed_s = 0.0
         self._stopped_by: Failure | None = None
-
-    def is_too_late(self, deadline: float) -> bool:
-        """Return whether a script with this deadline must not begin."""
-        return deadline < max(self._now() + self.reserve_s, self._min_deadline)
 
     async def run(
         self, job: Job, copy: KeyValueStore, client: int, deadline: float
     ) -> Effects | Failure:
         """Run a script, which changes ``copy``; after a failure, that must be discarded."""
-        if self.is_too_late(deadline):
+        self._allowed_s = self._deadlines.allowed_s(deadline)
+        if not self._allowed_s:
             return failure_of(TOO_LATE)
-        self._allowed_s = deadline - self.reserve_s - self._now()
         calls, last = Calls(job, copy, self._host), Progress([])
         self._client, self._stopped_by = client, None
         self._count_time()
@@ -107,7 +90,7 @@ class ScriptRunner:
         if self._elapsed_s >= MAX_ELAPSED_S:
             self._stop(TIMED_OUT)
         elif self.is_slow and self._elapsed_s + SLOW_S > self._allowed_s:
-            self._min_deadline = self._now() + self._request_s / 2
+            self._deadlines.on_overrun()
             self._stop(failure_of(TOO_LATE))
 
     @property

@@ -42,7 +42,6 @@ class Tracker:
         self._is_queued = False
         self._running: Sequence[Action] = ()
         """The writes, or the script, whose replies must precede the unsent invalidations."""
-        self._deadline = 0.0
 
     def update(self) -> None:
         """Follow a change of the client's options."""
@@ -111,11 +110,10 @@ class Tracker:
 
     # --- Writes and scripts ---------------------------------------------------------------------
 
-    def hold(self, running: Sequence[Action], deadline: float) -> None:
+    def hold(self, running: Sequence[Action]) -> None:
         """Hold back further invalidations until these commands are answered."""
         self.flush()
         self._running = running
-        self._deadline = deadline
 
     def release(self) -> None:
         """Send what was held back, now that the replies are written."""
@@ -159,7 +157,8 @@ class Tracker:
         if not self._running or self._services.watchers.store.timeline.revision >= after:
             reply()
         else:
-            self._services.node.read((), reply, awaits_tick=False, deadline=self._deadline)
+            deadline = cast(Write | Script, self._running[0]).deadline
+            self._services.node.read((), reply, awaits_tick=False, deadline=deadline)
 
     def _note_reads(self, seen: int) -> None:
         """Track the keys that the commands have read, or invalidate them if they changed since."""

@@ -22,6 +22,7 @@ import pytest
 from impl.consensus.config.address import Address
 from impl.consensus.config.tls import Contexts, Files
 from impl.consensus.node.node import Node
+from impl.consensus.node.requests.deadlines import Deadlines
 from impl.consensus.transport.endpoint import PeerLimits, Security
 from impl.consensus.transport.handshake import RejectReason
 from impl.consensus.transport.legacy import for_version, unwrapped
@@ -414,8 +415,7 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
             queued_bytes=0, read=None, write=None, read_pacer=None, write_pacer=None, clock=clock
         )
         idle.prepare_with = lambda preparer: None
-        idle.time, idle.timing = SimpleNamespace(exact_ms=None), SimpleNamespace(request_s=5)
-        idle.new_deadline = loop.time
+        idle.time, idle.deadlines = SimpleNamespace(exact_ms=None), Deadlines(loop.time, 5)
         listener = ClientListener(
             node=cast(Node, idle),
             limits=ClientLimits(introduction_s=5),

@@ -12,7 +12,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from impl.consensus.clock.cluster import ClusterClock
-from impl.consensus.clock.local import LoopClock, Timing
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.requests.deadlines import Deadlines
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import NotDone
 from impl.store.data.batch_header import PREPARED_SINCE
@@ -38,8 +39,7 @@ class Node:
         self.server = Server()
         self.clock = LoopClock(asyncio.get_running_loop())
         self.time = ClusterClock(self.clock, 1, lambda *_: False)
-        self.timing = Timing()
-        self.new_deadline = lambda: self.clock.now() + self.timing.request_s
+        self.deadlines = Deadlines(self.clock.now, 5)
         self.queued_bytes = 0
         self.read_pacer = self.write_pacer = Pacer(self.clock, None, 0.01, lambda: None)
         self.has_leader = True
