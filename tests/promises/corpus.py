@@ -5,7 +5,10 @@ those of a plain object. ``Corpus`` joins many programs into one class, so that 
 them all. Earlier releases import this module too, so it uses only ``checked_raft``.
 """
 
+import os
 import re
+import socket
+import sys
 from collections import Counter, OrderedDict, defaultdict, namedtuple
 from collections.abc import Collection, Mapping, MutableMapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -348,6 +351,14 @@ VALUES_OF_0_5 = {
     "lists in a union": (list[Sequence[int] | list[str]], [[1], ["a"]]),
 }
 """Release 0.4 refused or changed these."""
+VALUES_OF_0_6 = {
+    "tuple as Sequence": (Sequence[int], (1, 2)),
+    "empty tuple as Sequence": (Article, Article()),
+    "UNSET": (int | msgspec.UnsetType, msgspec.UNSET),
+    "UNSET as Any": (Any, [msgspec.UNSET]),
+}
+"""No earlier release kept these."""
+ALL_VALUES = VALUES | VALUES_OF_0_4 | UNSTORED_VALUES_OF_0_4 | VALUES_OF_0_5 | VALUES_OF_0_6
 
 
 def keeper(hint, constant, is_stored=True) -> Program:
@@ -448,18 +459,58 @@ class Till:
         return self.total
 
 
+@dataclass
+class Job:
+    """Its defaults differ between hosts, and between the starts of a process."""
+
+    name: str
+    host: str = f"{socket.gethostname()}-{sys.argv[2:3]}"  # each member plays another host
+    process: int = os.getpid()
+    started_at: datetime = datetime.now(UTC)  # noqa: RUF009
+
+
+class Visit(NamedTuple):
+    """So does its default."""
+
+    page: str
+    process: int = os.getpid()
+
+
+@dataclass(repr=False, eq=False)
+class Queue:
+    """Callers build its values, so the defaults of the other members do not matter."""
+
+    jobs: list[Job] = field(default_factory=list)
+    visits: list[Visit] = field(default_factory=list)
+
+    def __repr__(self):
+        return f"{[job.name for job in self.jobs]} {len(self.visits)}"
+
+    def __eq__(self, other):
+        return repr(self) == repr(other)
+
+    @command
+    def add(self, job: Job, visit: Visit) -> Job:
+        self.jobs.append(job)
+        self.visits.append(visit)
+        return job
+
+
 # --- The programs of each release -----------------------------------------------------------------
 
 COMMON = {
     **{name: keeper(*each) for name, each in VALUES.items()},
     **{name: failing(each) for name, each in FAILURES.items()},
 }
+LOCAL_DEFAULTS = {"local defaults": Program(Queue, [("add", (Job("report"), Visit("/")), {})])}
+"""Release 0.6 refused this."""
 PROGRAMS = {
     "e2fe87c8": {
         **COMMON,
         **{name: keeper(*each) for name, each in VALUES_OF_0_4.items()},
         **{name: keeper(*each, is_stored=False) for name, each in UNSTORED_VALUES_OF_0_4.items()},
         **{name: failing(each) for name, each in FAILURES_OF_0_4.items()},
+        **LOCAL_DEFAULTS,
         "skipped default": Program(Blog, [("post", (), {"is_urgent": True})]),
         "ill-typed defaults": Program(Blog, [("tag", (), {"stage": "done"})]),
         "tuple as Sequence": Program(Blog, [("post", (("a", "b"),), {})]),
@@ -470,6 +521,7 @@ PROGRAMS = {
 }
 """By the commit of the release."""
 PROGRAMS["74e265a8"] = PROGRAMS["f3cbb8a8"] = PROGRAMS["2df8f548"]
+PROGRAMS["2df8f548"] = PROGRAMS["2df8f548"] | LOCAL_DEFAULTS
 EXACT = "2df8f548", "f3cbb8a8", "74e265a8"
 """The programs of these releases get values that are identical, and not only equal."""
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 
+from impl.embedding.codec.base import Packing, Refused
+from impl.embedding.codec.hints import codec_of
+from tests.promises import corpus
 from tests.support.old_version import PEERS, WITH_LIBRARY, old_source, python_of
 from tests.support.processes import PATIENCE_S, ROOT, free_port
 
@@ -30,7 +33,8 @@ class Members(ExitStack):
 
     def start(self, member: int, source: Path) -> None:
         words = self._application, str(member), str(self._directory / str(member)), *self._ports
-        program = python_of(source, "tests.promises.embedded_member", *words)
+        module = "ledger_member" if self._application == "ledger" else "embedded_member"
+        program = python_of(source, f"tests.promises.{module}", *words)
         self._running[member] = self.enter_context(program)
 
     def restart(self, member: int, source: Path) -> None:
@@ -94,3 +98,42 @@ def test_members_are_upgraded_and_rolled_back(is_corpus, release, old, tmp_path)
         members.call_at(3)
         members.restart(3, ROOT)
         members.call_at(3)
+
+
+@pytest.mark.parametrize(("release", "total"), [("2df8f548", "0.12"), ("74e265a8", "0.13")])
+def test_a_log_is_replayed_with_the_rounding_of_its_release(release, total, old, tmp_path) -> None:
+    with Members("ledger", tmp_path, size=1) as members:
+        members.start(1, old)
+        members.ask(1, "add")
+        members.ask(1, f"total {total}")
+        members.restart(1, ROOT)
+        members.ask(1, f"total {total}")
+
+
+@pytest.mark.parametrize("release", ["2df8f548"])
+def test_a_member_can_go_back_to_0_5_until_the_last_is_upgraded(release, old, tmp_path) -> None:
+    with Members("ledger", tmp_path, size=2) as members:
+        members.start(1, old)
+        members.start(2, old)
+        members.ask(2, "tag")
+        members.restart(1, ROOT)
+        for request in "add", "total 0.12", "compacts False":
+            members.ask(1, request)
+        members.restart(1, old)
+        members.ask(1, "total 0.12")
+        members.restart(1, ROOT)
+        members.restart(2, ROOT)
+        members.ask(2, "tag")
+        members.ask(2, "compacts True")
+
+
+@pytest.mark.parametrize("release", ["2df8f548"])
+def test_release_0_5_reads_every_value_that_may_be_written_for_it(release, old) -> None:
+    written = {}
+    for name, (hint, value) in corpus.ALL_VALUES.items():
+        with suppress(Refused):
+            written[name] = codec_of(hint).encode(value, Packing(readers={"0.5"}))
+    assert corpus.ALL_VALUES.keys() - written.keys() == {*corpus.VALUES_OF_0_6, "open enum"}
+    del written["generic subclass"]  # that release gives its inherited field another type
+    with python_of(old, "tests.promises.decode_values") as reader:
+        assert reader.communicate(repr(written))[0] == "{}\n"

@@ -10,7 +10,7 @@ store the keys that they do not know.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
 import msgspec
@@ -18,7 +18,7 @@ import msgspec
 from impl.consensus.storage.files import StorageError
 from impl.embedding.classes.commands import Call, Command
 from impl.embedding.classes.schema import FIELDS, Schema
-from impl.embedding.codec.base import Unreadable
+from impl.embedding.codec.base import CodecError, Packing, Release, Unreadable
 from impl.embedding.codec.changes import unsafe_changes
 from impl.embedding.codec.descriptions import Description, check_readable
 from impl.embedding.codec.recursion import with_deep_stack
@@ -39,6 +39,15 @@ def types_in(announcement: Announcement) -> str:
     """Return the descriptions in an announcement; nothing if it is of release 0.4."""
     first = next(iter(announcement), "")
     return first if first.startswith("{") else ""
+
+
+def earlier_releases(announcements: Iterable[Announcement]) -> set[Release]:
+    """Return the releases before 0.6 among some members' announcements.
+
+    Calls and snapshots are written only in forms that all of these can read.
+    """
+    stored = map(types_in, announcements)
+    return {"0.5" if each else "0.4" for each in stored if FIELDS not in _parse(each)}
 
 
 @lru_cache(16)
@@ -74,19 +83,20 @@ def is_same_everywhere(command: Command, peers: Mapping[int, Announcement]) -> b
 def readable_by_all(command: Command, call: Call, peers: Mapping[int, Announcement]) -> Call:
     """Return a call in a form that every peer reads without loss. Raises ``Unavailable``."""
     args = command.decode(*call[1:])
-    needs_format_1 = not all(map(types_in, peers.values()))
+    needs_format_1 = "0.4" in earlier_releases(peers.values())
     for member, announcement in peers.items():
         try:
             if command.name not in announcement:
                 raise Unreadable("it lacks the command")
             if not needs_format_1:
+                command.arguments.encode(args, Packing(readers=earlier_releases([announcement])))
                 theirs = _parse(types_in(announcement))[command.name]
                 with_deep_stack(check_readable, command.arguments, args, theirs)
             elif announcement[command.name][: len(args)] != command.versions[: len(args)]:
                 raise Unreadable("its parameters differ")
             elif not types_in(announcement):
                 call = command.encode_in_format_1(args)
-        except Unreadable as error:
+        except CodecError as error:
             raise Unavailable(
                 f"n{member} last ran code without support for this call of {command.title} "
                 f"({error.reason}): run one version on all members first, or remove that one"

@@ -29,7 +29,7 @@ class Node(msgspec.Struct, omit_defaults=True):
     values: list[str] | None = None
     stored_as: dict[str, str] = {}
     constants: dict[str, int] = {}
-    """The children with a constant default, each with its checksum; 0 if that is not known."""
+    """The children with a constant default, each with its checksum; 0 if it is not compared."""
     bases: list[str] = []
     tagged: list[str] = []
     accepted: list[str] = []
@@ -40,8 +40,11 @@ Description = list[Node]
 """A type, followed by all types in it."""
 
 
-def describe(root: Codec) -> Description:
-    """Return the description of a type, which is the same in every process."""
+def describe(root: Codec, *, with_nested_defaults: bool = False) -> Description:
+    """Return the description of a type.
+
+    A nested value is stored with all its fields, so its defaults may differ between processes.
+    """
     codecs, nodes = [root], []
     for codec in codecs:  # the list grows meanwhile
         node = Node(codec.kind, codec.name, [kind.__name__ for kind in codec.wire], codec.required)
@@ -49,20 +52,19 @@ def describe(root: Codec) -> Description:
             if child not in codecs:
                 codecs.append(child)
             node.children[key] = codecs.index(child)
-        node.constants = {key: _checksum_of_default(codec, key) for key in codec.defaults}
+        is_compared = codec is root or with_nested_defaults
+        for key, default in codec.defaults.items():
+            node.constants[key] = _checksum(codec.children[key], default) if is_compared else 0
         node.values, node.stored_as = codec.values, dict(codec.stored_as)
         node.bases, node.tagged = list(codec.bases), list(codec.tagged)
         nodes.append(node)
     return nodes
 
 
-def _checksum_of_default(owner: Codec, key: str) -> int:
-    """Return the checksum of a default. A factory's is left out: it may depend on the caller."""
-    codec, default = owner.children[key], owner.defaults[key]
+def _checksum(codec: Codec, default: object) -> int:
     with suppress(Refused):
-        if not (isinstance(owner, Record) and key in owner.factories):
-            codec.encode(default)
-            return crc32(serialize(_outline(codec, default)))
+        codec.encode(default)
+        return crc32(serialize(_outline(codec, default)))
     return 0
 
 

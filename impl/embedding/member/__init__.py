@@ -6,7 +6,7 @@
 ``replay_marker``       finding the entry that a member cannot get past
 ``base_state_machine``  the state machine around the user's code, and freezing its state
 ``guarded_machine``     that state machine for a ``Replica``
-``environment``         the stack and the context in which the user's code runs
+``environment``         the context in which the user's code runs
 ``checksums``           comparing the copies while they run
 ``live_backup``         saving the state while the member runs
 """

@@ -161,15 +161,15 @@ class Application(ABC):
         if not commands and time_ms == CHECK_TIME:
             self.on_check()
             return []
-        index = self.entry_index()
+        index, run = self.entry_index(), self.environment.new_context().run
         if index in self.skipped:
             reason = f"log entry {index} is in skip_entries"
-            return self.environment.run(self._skip, time_ms, commands, reason)
+            return run(self._skip, time_ms, commands, reason)
         try:
             if self.marker is None or index > self.marker.last_index:
-                return self.environment.run(self._execute, time_ms, commands)
+                return run(self._execute, time_ms, commands)
             with self.marker.applying(index):
-                return self.environment.run(self._execute, time_ms, commands)
+                return run(self._execute, time_ms, commands)
         except BaseException as error:
             if is_local(error):
                 reason = f"entry {index} cannot be applied ({describe(error)})"

@@ -143,6 +143,7 @@ class Host:
         )
         self._opened = None
         self.node = member.node
+        self.node.apply_in_own_callbacks()
         self._has_joined |= last_index(self.node.server.log) > 0
         self._ended = asyncio.Event()
         self._comparison = DivergenceDetector(member, self._application, self._on_diverged)

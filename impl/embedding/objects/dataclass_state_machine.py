@@ -90,7 +90,10 @@ class ObjectMachine(Application):
         self.on_release: Callable[[str], None] = lambda lock: None
         self.members: Callable[[], Iterable[int]] = lambda: ()
         """Returns the current members, which only the host knows. An offline backup has none."""
-        results = {name: descriptions.describe(c.result) for name, c in schema.commands.items()}
+        results = {  # the encoding of a result marks the fields that have their defaults
+            name: descriptions.describe(command.result, with_nested_defaults=True)
+            for name, command in schema.commands.items()
+        }
         self.version = f"{crc32(encode((schema.types, results))):x}"
         self._sessions = Sessions()
         self.replies = KeptReplies()
@@ -105,7 +108,7 @@ class ObjectMachine(Application):
 
     @property
     def has_format_1_member(self) -> bool:
-        return not all(map(versions.types_in, self.announcements().values()))
+        return "0.4" in versions.earlier_releases(self.announcements().values())
 
     def check_log(self, commands: Iterable[bytes]) -> None:
         sought = encode(ANNOUNCE)
@@ -246,8 +249,8 @@ class ObjectMachine(Application):
     def _chunks(self) -> Iterator[bytes]:
         head = object_snapshots.Head(self.time_ms, self._sessions.pack(), self.coordination)
         head.replies, head.types = self.replies.pack(), self.schema.types
-        is_mixed = self.has_format_1_member
-        chunks = object_snapshots.write(self.schema, self.state, head, for_format_1=is_mixed)
+        readers = versions.earlier_releases(self.announcements().values())
+        chunks = object_snapshots.write(self.schema, self.state, head, readers)
         return self._in_environment(self.time_ms, chunks)
 
     def _restore(self, chunks: Iterable[bytes]) -> Iterator[None]:

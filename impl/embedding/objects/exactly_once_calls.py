@@ -11,7 +11,7 @@ from typing import Any, cast
 from msgspec.msgpack import encode
 
 from impl.consensus.node.node import Node
-from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, Unknown
+from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown
 from impl.consensus.sessions import MAX_OUTSTANDING
 from impl.embedding.classes import result_encoding
 from impl.embedding.classes.commands import MAX_BYTES, Call, is_format_1
@@ -31,7 +31,7 @@ PAUSE_S = 0.05
 """The pause between two attempts."""
 
 Waiting = tuple[Call, asyncio.Future[bytes]]
-Request = Callable[[Answer], object]
+Request = Callable[..., object]
 
 
 class Caller:
@@ -46,7 +46,7 @@ class Caller:
     ) -> None:
         self._node, self._ask, self._timeout_s = node, ask, timeout_s
         self._replies = replies
-        self._loop = asyncio.get_running_loop()
+        self._loop, self._now = asyncio.get_running_loop(), node.clock.now
         self._batch: list[Waiting] = []
         self._batch_bytes = 0
         self._tasks: set[asyncio.Task[None]] = set()
@@ -97,11 +97,11 @@ class Caller:
 
     async def retry(self, request: Request, deadline: float | None = None) -> tuple[Done, bool]:
         """Retry a request until it succeeds; also return whether an earlier try may have run."""
-        deadline, is_in_doubt = deadline or self._loop.time() + self._timeout_s, False
-        while not isinstance(outcome := await self._ask(request), Done):
+        deadline, is_in_doubt = deadline or self._now() + self._timeout_s, False
+        while not isinstance(outcome := await self._ask(partial(request, deadline=deadline)), Done):
             is_in_doubt |= isinstance(outcome, Unknown)
             is_stopped = isinstance(outcome, NotDone) and outcome.code == "SHUTDOWN"
-            if is_stopped or self._loop.time() + PAUSE_S >= deadline:
+            if is_stopped or self._now() + PAUSE_S >= deadline:
                 kind = OutcomeUnknown if is_in_doubt else Stopped if is_stopped else Unavailable
                 raise kind(outcome.reason)
             await asyncio.sleep(PAUSE_S)
@@ -110,7 +110,7 @@ class Caller:
     async def _send(self, batch: list[Waiting]) -> None:
         if batch is self._batch:
             self._batch, self._batch_bytes = [], 0
-        deadline = self._loop.time() + self._timeout_s
+        deadline = self._now() + self._timeout_s
         try:
             while batch:
                 await self._prepare(deadline)
@@ -139,7 +139,7 @@ class Caller:
                 except OutcomeUnknown as error:  # no call was sent
                     raise Unavailable(*error.args) from None
         while self._serials.span >= MAX_OUTSTANDING:
-            if self._loop.time() >= deadline:
+            if self._now() >= deadline:
                 raise Unavailable("too many calls are waiting for the cluster")
             await asyncio.sleep(PAUSE_S)
 
@@ -162,12 +162,10 @@ class Caller:
             self._session = 0
         if is_in_doubt:
             raise OutcomeUnknown(reply.text)
-        if self._loop.time() >= deadline:
+        if self._now() >= deadline:
             raise Unavailable(reply.text)
         return []
 
     async def _write(self, command: bytes, deadline: float) -> tuple[Result, bool]:
-        if self._loop.time() >= deadline and self._node.leader is None:
-            raise Unavailable(self._node.explain().reason)
         done, is_in_doubt = await self.retry(partial(self._node.write, [command]), deadline)
         return done.results[0], is_in_doubt

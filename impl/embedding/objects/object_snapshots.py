@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Set
 from typing import Any
 
 import msgspec
@@ -10,7 +10,7 @@ from msgspec.msgpack import Decoder, encode
 
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
-from impl.embedding.codec.base import Packing, Unreadable, parse
+from impl.embedding.codec.base import Packing, Release, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.member.base_state_machine import SLICE_BYTES
@@ -42,17 +42,17 @@ split = Decoder(tuple[Head, Fields]).decode
 
 
 def write(
-    schema: Schema, state: object, head: Head, *, for_format_1: bool
+    schema: Schema, state: object, head: Head, readers: Set[Release]
 ) -> Generator[bytes, None, None]:
-    """Yield the chunks of a snapshot. Raises ``TypeError`` if it would not restore the state."""
+    """Yield the chunks of a snapshot. Raises ``TypeError`` if a reader could not restore it."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
-    if not for_format_1:
+    if "0.4" not in readers:
         head.changed.append(FORMAT_2)
     chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields)))
     for name in schema.fields:
         chunk += encode(name)
-        for piece in schema.pieces(state, name, Packing(for_format_1=for_format_1)):
+        for piece in schema.pieces(state, name, Packing(readers=readers)):
             chunk += piece
             if len(chunk) >= SLICE_BYTES or piece == PAUSE:
                 yield bytes(chunk)

@@ -50,7 +50,7 @@ class PlainObject:
             NOW_MS.set(self.time_ms)
             return machine.invoke(command, machine.state, form, data)
 
-        reply = machine.environment.run(invoke)
+        reply = machine.environment.new_context().run(invoke)
         if self._mistakes:
             raise AssertionError(self._mistakes[0])
         return result_encoding.unpack(command, form, reply)

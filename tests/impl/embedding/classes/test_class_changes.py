@@ -1,5 +1,6 @@
 """A change of the class is safe, or stops the first upgraded member before it applies anything."""
 
+from collections import namedtuple
 from collections.abc import Sequence
 from dataclasses import dataclass, field, make_dataclass
 from datetime import datetime
@@ -73,6 +74,8 @@ SAFE = {
     "field with an empty list": (Job, job(("tags", list[str], field(default_factory=list)))),
     "field inside a default": (job(("c", Config, Config(2))), job(("c", NewConfig, NewConfig(2)))),
     "factory in both": tuple(job(("key", UUID, field(default_factory=uuid4))) for _ in "ab"),
+    "other default": (job(("size", int, 1)), job(("size", int, 2))),
+    "other default of an item": tuple(namedtuple("Pair", "a b", defaults=[n]) for n in (1, 2)),
     "optional key": (Keys, TypedDict("Keys", {"a": int, "b": NotRequired[int]})),
     "optional": (int, int | None),
     "subclass": (Job, Job | Rush),
@@ -88,7 +91,6 @@ UNSAFE = {
     "random default": (Job, job(("key", UUID, field(default_factory=uuid4))), "key .* constant"),
     "clock": (Job, job(("at", datetime, field(default_factory=datetime.now))), "at .* constant"),
     "no default": (Job, job(("size", int)), "Job.size .* constant default"),
-    "other default": (job(("size", int, 1)), job(("size", int, 2)), "Job.size .* default has"),
     "other type": (job(("size", str)), job(("size", Decimal)), "Job.size .* stored as"),
     "other alternative": (str | None, Decimal | None, "values .* stored as"),
     "ambiguous alternative": (str, str | Decimal, "values .* stored as"),
@@ -164,6 +166,46 @@ def test_a_class_gains_a_subclass_member_by_member():
         cluster.call(new.put, Rush("b"))
         cluster.wait(2)
         assert cluster.read(lambda s: s.values) == [*[Job("a")] * 9, Rush("b")]
+
+
+def board_on(host):
+    """Return a class as one host has it. Only ``make`` lets the host's name into the state."""
+    kind = job(("origin", str, host))
+
+    def echo(self, value: kind) -> kind:
+        return value
+
+    def make(self) -> None:
+        self.values.append(kind("made"))
+
+    return board(kind, JOB=kind, echo=command(echo), make=command(make))
+
+
+@pytest.mark.slow
+def test_a_nested_default_may_differ_between_hosts_until_it_changes_the_state():
+    kinds = dict.fromkeys((1, 2), board_on("a")) | {3: board_on("b")}
+    with Simulation(kinds[1], strict=False) as cluster:
+        deploy(cluster, kinds[3], 3)
+        for member, kind in 2 * [*kinds.items()]:
+            cluster.run(member, lambda own, kind=kind: own.call(kind.put, kind.JOB("put")))
+            cluster.run(member, lambda own, kind=kind: own.call(kind.echo, kind.JOB("echoed")))
+            cluster.wait(1.5)
+            assert not status(cluster, member).problems
+        assert cluster.read(lambda s: "".join(each.origin for each in s.values)) == "aabaab"
+        cluster.run(1, lambda own: own.call(kinds[1].make))
+        with pytest.raises(AssertionError, match=r"n3 has diverged .* field values"):
+            cluster.wait(5)
+
+
+@pytest.mark.slow
+def test_a_changed_nested_default_that_changes_the_state_stops_a_single_member():
+    old, new = board_on("a"), board_on("b")
+    with Simulation(old, members=1, strict=False, snapshot_entries=100) as cluster:
+        cluster.call(old.make)
+        cluster.wait(2)
+        deploy(cluster, new, 1)
+        with pytest.raises(AssertionError, match="a command or a default has changed"):
+            cluster.wait(5)
 
 
 @pytest.mark.slow

@@ -1,17 +1,27 @@
-"""Nothing about a member's process decides the outcome of a command."""
+"""A member's process does not decide the outcome of a command, and the member leaves it alone."""
 
 import decimal
+import gc
+import logging
+import os
+import random
+import signal
 import sys
+import threading
+import warnings
+from contextlib import ExitStack
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from decimal import Decimal
+from resource import RLIMIT_NOFILE, getrlimit
 
 import pytest
 
-from checked_raft import command
+from checked_raft import Blocking, command
 from checked_raft.testing import Simulation
 from impl.embedding.member.guarded_machine import GuardedMachine
 from tests.promises.embedded_application import Journal
+from tests.support.processes import free_port
 
 USER = ContextVar("USER", default="nobody")
 
@@ -24,7 +34,20 @@ def free_frames():
 
 
 def observe():
-    return f"{free_frames()} {Decimal(1) / 3} {USER.get()}"
+    return f"{Decimal(1) / 3} {USER.get()}"
+
+
+def process_state():
+    """Return the settings that all threads of a process share."""
+    return {
+        "limits": (sys.getrecursionlimit(), threading.stack_size(), getrlimit(RLIMIT_NOFILE)),
+        "interpreter": (sys.getswitchinterval(), gc.isenabled(), gc.get_threshold(), [*sys.path]),
+        "hooks": (sys.excepthook, threading.excepthook, [*warnings.filters]),
+        "signals": [signal.getsignal(number) for number in signal.valid_signals()],
+        "logging": (logging.root.level, [*logging.root.handlers]),
+        "system": (os.getcwd(), {**os.environ}),
+        "numbers": (random.getstate(), repr(decimal.DefaultContext)),
+    }
 
 
 @dataclass
@@ -37,9 +60,9 @@ class Probe:
     def look(self) -> None:
         self.seen.append(observe())
 
-
-def at_depth(depth, function):
-    return at_depth(depth - 1, function) if depth else function()
+    @command
+    def measure_stack(self) -> None:
+        self.seen.append(str(free_frames()))
 
 
 def seen_by_all(cluster):
@@ -49,44 +72,34 @@ def seen_by_all(cluster):
     return copies[0]
 
 
-def test_the_callers_stack_and_context_do_not_reach_a_command():
+def test_the_callers_context_does_not_reach_a_command():
     async def look_with_settings(own):
         USER.set("caller")
         with decimal.localcontext(prec=3):
             await own.call(Probe.look)
 
     with Simulation(Probe, strict=False, snapshot_entries=1000) as cluster:
-        for depth in range(0, 300, 10):
-            at_depth(depth, lambda: cluster.run(cluster.leader, look_with_settings))
+        for member in 1, 2, 3:
+            cluster.run(member, look_with_settings)
         cluster.crash(2)
         cluster.start(2)
-        (seen,) = set(seen_by_all(cluster))
-    frames, third, user = seen.split()
-    assert (third, user) == (str(Decimal(1) / 3), "nobody")
-    assert abs(int(frames) - sys.getrecursionlimit()) < 20
+        assert seen_by_all(cluster) == 3 * [observe()]
 
 
 @pytest.mark.slow
 def test_new_settings_of_one_member_apply_to_later_calls_on_all_members(monkeypatch):
-    limit = sys.getrecursionlimit()
     with Simulation(Probe, strict=False, snapshot_entries=1000) as cluster:
         cluster.call(Probe.look)
         cluster.stop(3)
         with monkeypatch.context() as program:  # the simulated members share this process
             program.setattr(decimal, "getcontext", lambda: decimal.Context(prec=5))
             cluster.start(3)
-        environment = cluster._nodes[3].host._object.environment
-        settings = [limit + 500, *environment.own_settings()[1:]]
-        environment.own_settings = lambda: settings
         cluster.wait(3)
         cluster.call(Probe.look)
-        (frames, third, _), (more_frames, short_third, _) = map(str.split, seen_by_all(cluster))
-    assert (third, short_third) == (str(Decimal(1) / 3), "0.33333")
-    assert int(more_frames) == int(frames) + 500
-    assert sys.getrecursionlimit() == limit
+        assert seen_by_all(cluster) == [observe(), "0.33333 nobody"]
 
 
-def test_the_state_machine_of_a_replica_gets_the_same_stack_and_context_every_time():
+def test_the_state_machine_of_a_replica_gets_the_same_context_every_time():
     class Observer(Journal):
         def apply(self, time_ms, commands):
             return [observe()]
@@ -94,4 +107,20 @@ def test_the_state_machine_of_a_replica_gets_the_same_stack_and_context_every_ti
     machine = GuardedMachine(Observer())
     first = machine.apply(1, [b""])
     with decimal.localcontext(prec=3):
-        assert at_depth(100, lambda: machine.apply(1, [b""])) == first
+        assert machine.apply(1, [b""]) == first
+
+
+@pytest.mark.slow
+@pytest.mark.xdist_group("processes")
+def test_members_give_each_command_the_same_stack_and_change_no_setting(tmp_path, monkeypatch):
+    before, limits = process_state(), []
+    monkeypatch.setattr(sys, "setrecursionlimit", limits.append)
+    place = {"members": {n: f"127.0.0.1:{free_port()}" for n in (1, 2, 3)}, "data_dir": tmp_path}
+    with ExitStack() as stack:
+        members = [stack.enter_context(Blocking(Probe, member=[n], **place)) for n in (1, 2, 3)]
+        for member in 10 * members:
+            member.call(Probe.measure_stack)
+        members[0].compact()
+        depths = {depth for member in members for depth in member.read(lambda probe: probe.seen)}
+        assert (process_state(), limits) == (before, [])
+    assert len(depths) == 1

@@ -70,6 +70,21 @@ def test_calls_take_effect_once_while_leaders_crash():
         assert sorted(seen) == list(range(1, 6 * 24 + 1))
 
 
+def test_a_call_ends_within_its_timeout_although_an_attempt_has_begun_late():
+    async def timed_call(shop):
+        began = (clock := asyncio.get_running_loop().time)()
+        asyncio.get_running_loop().call_later(2, shop.node.disconnected, shop.node.leader_id)
+        with pytest.raises(OutcomeUnknown):
+            await shop.call(Shop.add, "tea")
+        return clock() - began
+
+    with Simulation(Shop, request_timeout=3) as simulation:
+        follower = simulation.leader % 3 + 1
+        simulation.run(follower, lambda shop: shop.call(Shop.add, "tea"))
+        simulation.partition(follower)
+        assert simulation.run(follower, timed_call) < 3.2
+
+
 def test_partitioned_leader_raises_outcome_unknown_and_then_unavailable():
     with Simulation(Shop, request_timeout=3) as simulation:
         leader = simulation.leader
