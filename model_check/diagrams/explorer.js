@@ -69,12 +69,9 @@ const Explorer = {
       .map((violation) => `✗ ${violation.title} was violated at step ${Run.name(violation.at)}`)
       .join("; ");
     const all = data.properties.length;
-    propertyList.firstChild.textContent = `${all - violations.length} of ${all} properties hold`;
-    propertyList.lastChild.replaceChildren(...data.properties.map((title) => element("li", title)));
+    this.list("properties", `${all - violations.length} of ${all} properties hold`, data.properties);
     const bounds = data.bounds.map((sentence) => sentence.split(":")[0]).join(", ");
-    boundList.hidden = !bounds;
-    boundList.firstChild.textContent = `bounds: ${bounds}`;
-    boundList.lastChild.replaceChildren(...data.bounds.map((sentence) => element("li", sentence)));
+    this.list("bounds", `bounds: ${bounds}`, data.bounds);
     const past = { path: "past", faults: "", choices: [] }; // among the recorded steps of real nodes
     const shown = at < data.begun ? past : this.displayed();
     if (shown.path !== this.now.path) {
@@ -87,22 +84,37 @@ const Explorer = {
     this.renderControls();
   },
 
-  // Adds to a process's card the messages that wait for it, newest first, and then its actions.
+  list(id, summary, items) {
+    byId(id).hidden = !items.length;
+    byId(id).firstChild.textContent = summary;
+    byId(id).lastChild.replaceChildren(...items.map((item) => element("li", item)));
+  },
+
+  // Returns the messages in flight to a process, newest first, and its actions.
   offer(card, lane) {
-    const messages = element("div", undefined, "steps messages");
-    const actions = element("div", undefined, "steps actions");
     const fault = `x${lane}`;
-    if (this.has(fault)) {
-      card.classList.add("down");
-      const start = element("button", "restart");
-      start.onclick = () => this.extend({ fault });
-      messages.append(element("p", "is down"));
-      actions.append(start);
-    }
+    card.classList.toggle("down", this.has(fault));
+    const [messages, actions] = [[], []];
     const own = this.now.choices.filter((choice) => choice.process === lane && this.isOpen(choice));
     for (const choice of own.filter((one) => !this.isFolded(one)).sort((a, b) => b.sent - a.sent))
-      (choice.source === null ? actions : messages).append(this.button(choice));
-    card.append(messages, actions);
+      (choice.source === null ? actions : messages).push(this.button(choice));
+    if (this.has(fault)) {
+      messages.push("is down");
+      actions.push(button("restart", () => this.extend({ fault })));
+    }
+    return [this.menu("messages", messages, 1, "older"), this.menu("actions", actions, 5, "more")];
+  },
+
+  // Shows the first buttons, and the others in a menu.
+  menu(kind, buttons, shown, others) {
+    const steps = element("div", undefined, `steps ${kind}`);
+    steps.append(...buttons.splice(0, shown));
+    if (!buttons.length) return steps;
+    const menu = Object.assign(element("details"), { name: "menu" }); // only one is open at a time
+    menu.append(element("summary", `${buttons.length} ${others}`), element("div", undefined, "menu"));
+    menu.lastChild.append(...buttons);
+    steps.append(menu);
+    return steps;
   },
 
   // Returns whether a step is left off the cards. A reply that will change nothing stays on them.
@@ -112,12 +124,9 @@ const Explorer = {
 
   button(choice, to = "") {
     const from = choice.source ? `from ${choice.source}${to}: ` : to && `${to}: `;
-    const button = element("button", choice.crash ? "crash" : `${from}${choice.label}`);
-    button.title = choice.title;
-    button.classList.toggle("crash", choice.crash);
-    button.classList.toggle("idle", choice.idle && !choice.crash);
-    button.onclick = () => this.take(choice);
-    return button;
+    const kind = choice.crash ? "crash" : choice.idle && "idle";
+    const text = choice.crash ? "crash" : `${from}${choice.label}`;
+    return Object.assign(button(text, () => this.take(choice), kind), { title: choice.title });
   },
 
   // Renders the other controls: links, folded steps, other initial states, and saving.
@@ -126,10 +135,8 @@ const Explorer = {
     const links = lanes.flatMap((name, one) =>
       lanes.slice(one + 1).map((other, more) => {
         const fault = this.link(one, one + 1 + more);
-        const button = element("button", `${name}-${other}`);
-        button.setAttribute("aria-pressed", this.has(fault));
-        button.onclick = () => this.extend({ fault });
-        return button;
+        const link = button(`${name}-${other}`, () => this.extend({ fault }));
+        return Object.assign(link, { ariaPressed: this.has(fault) });
       }),
     );
     fill("links", links);
@@ -137,11 +144,9 @@ const Explorer = {
     idle.append(element("summary", "duplicate deliveries, and actions that change nothing"));
     for (const choice of this.now.choices.filter((one) => this.isFolded(one) && this.isOpen(one)))
       idle.append(this.button(choice, ` to ${lanes[choice.process]}`));
-    const begin = initial.map((setup) => {
-      const button = element("button", setup);
-      button.onclick = () => this.open(this.address({ setup, path: "" }), true);
-      return button;
-    });
+    const begin = initial.map((setup) =>
+      button(setup, () => this.open(this.address({ setup, path: "" }), true)),
+    );
     fill("rest", [idle, ...(steps.length ? [] : begin)]);
     byId("save").hidden = header === null;
     byId("save").href = `data:text/plain;charset=utf-8,${encodeURIComponent(header + path)}`;
@@ -165,13 +170,6 @@ const Explorer = {
   },
 };
 
-const [propertyList, boundList] = ["properties", "bounds"].map((id) => {
-  const list = element("details");
-  list.id = id;
-  list.append(element("summary"), element("ul"));
-  byId("keys").append(list);
-  return list;
-});
 Run.atEnd = "Take random steps";
 Run.more = (card, lane) => Explorer.offer(card, lane);
 Run.moved = () => Explorer.moved();

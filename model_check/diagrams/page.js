@@ -21,6 +21,9 @@ const fill = (id, parts) => {
 const released = async () => {
   while (document.querySelector("button:active")) await new Promise((go) => setTimeout(go, 30));
 };
+const button = (text, onclick, className) =>
+  Object.assign(element("button", text, className), { onclick });
+const MAX_COLUMNS = 8; // in longer logs, adjacent equal entries share a column
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 const Run = {
@@ -43,6 +46,12 @@ const Run = {
     const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
     drawn.insertAdjacentHTML("beforeend", strip);
     byId("heads").append(...names);
+    const symbols = data.legend.map(([caption, symbol]) => {
+      const item = element("span", caption);
+      item.insertAdjacentHTML("afterbegin", `<svg class="run" viewBox="-1 -11 44 22">${symbol}</svg>`);
+      return item;
+    });
+    byId("legend").replaceChildren(...symbols, "The outlined row took the last step.");
     this.go(at ?? data.steps.length);
   },
 
@@ -69,8 +78,6 @@ const Run = {
     }
     history.replaceState(null, "", `#step=${this.name(this.at)}`);
     this.cards();
-    for (const place of [".end-of-run:not(.later)", ".now"])
-      this.reveal(byId("diagram").querySelector(place));
     this.moved?.();
     this.label();
   },
@@ -94,34 +101,63 @@ const Run = {
     );
   },
 
+  // Draws a row for each process, with the logs aligned by index.
   cards() {
-    const places = this.data.states[this.at];
-    fill("processes", places.map((place, lane) => this.card(lane, place)));
+    const looks = this.data.states[this.at].map((place) => this.data.looks[place]);
+    const ends = this.columns(looks);
+    const names = ends.map((end, at) => {
+      const first = (ends[at - 1] ?? 0) + 1;
+      return first < end ? `${first}–${end}` : `${end}`;
+    });
+    const widths = names.map((name) => `minmax(0, ${Math.max(2, 0.6 * name.length)}rem)`);
+    byId("cluster").style.setProperty("--columns", widths.join(" "));
+    byId("indices").replaceChildren(...names.map((name) => element("span", name)));
+    fill("processes", looks.map((look, lane) => this.card(lane, look, ends)));
+    byId("diagram").style.setProperty("--top", `${byId("diagram").offsetTop}px`);
+    for (const place of [".end-of-run:not(.later)", ".now"])
+      this.reveal(byId("diagram").querySelector(place));
   },
 
-  card(lane, place) {
-    const look = this.data.looks[place];
-    const card = element("div", undefined, `card k${(look.colour ?? 0) % 8}`);
+  // Returns the last log index of each column.
+  columns(looks) {
+    const endsOf = (cells) => [...new Set(cells.map((cell) => cell.index))].sort((a, b) => a - b);
+    const all = endsOf(looks.flatMap((look) => look.cells));
+    const isLastOfItsKind = (cell, at, cells) =>
+      ["text", "colour", "is_settled"].some((key) => cell[key] !== cells[at + 1]?.[key]);
+    if (all.length <= MAX_COLUMNS) return all;
+    return endsOf(looks.flatMap((look) => look.cells.filter(isLastOfItsKind)));
+  },
+
+  card(lane, look, ends) {
+    const card = element("div", undefined, `card row k${(look.colour ?? 0) % 8} weight${look.weight}`);
     card.classList.toggle("changed", this.data.steps[this.at - 1]?.lane === lane);
-    const log = element("p", undefined, "log");
-    for (const cell of look.cells) {
-      const shown = element("span", cell.text, `k${cell.colour % 8}`);
-      shown.title = cell.title;
-      shown.classList.toggle("settled", cell.is_settled);
-      log.append(shown);
-    }
-    card.append(element("h2", `${this.data.lanes[lane]}: ${look.title}`));
-    if (this.data.looks.some((one) => one.cells.length)) card.append(log);
-    this.more?.(card, lane);
-    const details = element("details");
+    const toggle = () => {
+      this.open[this.open.has(lane) ? "delete" : "add"](lane);
+      this.cards();
+    };
+    const name = button(`${this.data.lanes[lane]}: ${look.title}`, toggle, "name");
+    name.ariaExpanded = this.open.has(lane);
     const fields = element("dl");
-    for (const [name, value] of look.fields)
-      fields.append(element("dt", name), element("dd", value));
-    details.open = this.open.has(lane);
-    details.ontoggle = () => this.open[details.open ? "add" : "delete"](lane);
-    details.append(element("summary", "state"), fields);
-    card.append(details);
+    for (const [field, value] of look.fields)
+      fields.append(element("dt", field), element("dd", value));
+    card.append(name, ...(this.more?.(card, lane) ?? []), fields);
+    if (look.badge || look.cells.length) name.after(this.log(look.cells, ends));
     return card;
+  },
+
+  log(cells, ends) {
+    const log = element("p", undefined, "log");
+    let first = 1; // a grid counts its columns from 1
+    for (const cell of cells.filter(({ index }) => ends.includes(index))) {
+      const shown = element("span", cell.text, `k${cell.colour % 8}`);
+      shown.classList.toggle("settled", cell.is_settled);
+      const next = ends.indexOf(cell.index) + 2;
+      shown.title = cell.title;
+      shown.style.gridColumn = `${first} / ${next}`;
+      log.append(shown);
+      first = next;
+    }
+    return log;
   },
 
   // Animates a message from one card to another.

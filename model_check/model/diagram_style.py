@@ -16,6 +16,8 @@ class Cell:
     """Whether it is drawn as final, like a committed entry."""
     title: str = ""
     """The description of the cell in the legend."""
+    span: int = 1
+    """The number of log indices that it covers, which is more than one for a snapshot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -87,7 +87,10 @@ def choose(browser, process, text):
     card = browser.find_elements(By.CSS_SELECTOR, ".card")[process - 1]
     buttons = card.find_elements(By.CSS_SELECTOR, ".steps button")
     at = text_of(browser, "#at")
-    next(button for button in buttons if text in button.text).click()
+    chosen = next(button for button in buttons if text in button.get_property("textContent"))
+    if not chosen.is_displayed():
+        chosen.find_element(By.XPATH, "ancestor::details/summary").click()
+    chosen.click()
     WebDriverWait(browser, 60).until(lambda _: text_of(browser, "#at") != at)
 
 
@@ -162,7 +165,7 @@ def test_a_refused_vote_is_drawn_and_its_reply_is_the_first_message(browser, add
     choose(browser, 2, "from S3: RequestVote t2")
     assert "refuses the vote: its log is more up-to-date" in text_of(browser, "#step")
     assert text_of(browser, ".now .refusal").startswith("refuses the vote")
-    assert text_of(browser, ".card:nth-child(3) button") == "from S2: vote refused t2"
+    assert text_of(browser, ".card:nth-child(3) .messages button") == "from S2: vote refused t2"
 
 
 def test_figure_8_fits_a_laptop_and_its_commentary_a_phone(browser, address):
@@ -176,7 +179,7 @@ def test_figure_8_fits_a_laptop_and_its_commentary_a_phone(browser, address):
         resize(1280, 700)
         assert browser.execute_script("""
             const { scrollWidth, clientWidth } = byId("diagram");
-            const parts = document.querySelectorAll(".card, #diagram");
+            const parts = document.querySelectorAll(".card, #legend, #diagram");
             const bottoms = [...parts].map((part) => part.getBoundingClientRect().bottom);
             return scrollWidth <= clientWidth && Math.max(...bottoms) <= innerHeight;
         """)
@@ -185,6 +188,61 @@ def test_figure_8_fits_a_laptop_and_its_commentary_a_phone(browser, address):
         assert browser.execute_script(script)
     finally:
         browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+LOGS = """
+    const indices = [...document.querySelectorAll("#indices span")];
+    return [...document.querySelectorAll(".card")].map((card) => Object.fromEntries(
+      indices.flatMap((index) => {
+        const { x, width } = index.getBoundingClientRect();
+        const { y, height } = card.firstChild.getBoundingClientRect();
+        const cell = document.elementFromPoint(x + width / 2, y + height / 2).closest(".log span");
+        return cell ? [[index.textContent, cell.textContent]] : [];
+      })));
+"""
+"""Returns for each process what is drawn below each log index."""
+
+
+@pytest.mark.parametrize(
+    ("length", "logs"),
+    [
+        (3, [{"1": "≤2", "2": "≤2", "3": "1"}, {"1": "1", "2": "1"}, {}]),
+        (30, [{"1\u20132": "≤2", "3\u201330": "1"}, {"1\u20132": "1"}, {}]),
+    ],
+)
+def test_logs_are_aligned_by_index_across_snapshots(browser, tmp_path, length, logs):
+    text = """
+        setup: --servers 3 --terms 1 --log-length 30 --with snapshot
+        begins: election 6
+        S1: client
+        S1 -> S2: AppendEntries
+        S2 -> S1: success up to 2
+        S1: take a snapshot up to 2
+        S2: restart
+    """
+    path, _ = play(parse("", text + "S1: client\n" * (length - 2)), begin_run)
+    write(path.trace(), tmp_path / "run.html")
+    browser.get((tmp_path / "run.html").as_uri())
+    assert browser.execute_script(LOGS) == logs
+
+
+def test_a_server_shows_one_message_and_offers_the_others_and_its_state(browser, address):
+    browser.get(f"{address}?scenario=figure-8#step=25")
+    wait_for(browser, "#processes", "8 older")
+    shown = browser.find_elements(By.CSS_SELECTOR, ".card .messages button")
+    assert sum(button.is_displayed() for button in shown) == 5
+    click(browser, ".card .name", "S4")
+    choose(browser, 4, "from S1: RequestVote t3")
+    assert re.search(r"voted_for\s+1", text_of(browser, ".card:nth-child(4) dl"))
+    assert text_of(browser, ".card:nth-child(3) dl") == ""
+
+
+def test_the_first_screen_has_a_legend(browser, address):
+    browser.get(f"{address}?scenario=election#step=0")
+    for caption in ("leader, term 1", "committed entry of term 1", "crash", "not delivered"):
+        wait_for(browser, "#legend", caption)
+    script = 'return byId("legend").getBoundingClientRect().bottom < innerHeight / 2'
+    assert browser.execute_script(script)
 
 
 def test_a_run_is_saved_as_a_scenario(browser, address):

@@ -35,7 +35,7 @@ def look(server: Server) -> Look:
     cells = []
     if snapshot is not None:
         term, title = snapshot.last_included_term, f"snapshot up to entry {base}"
-        cells = [Cell(text=f"≤{base}", colour=term, is_settled=True, title=title)]
+        cells = [Cell(text=f"≤{base}", colour=term, is_settled=True, title=title, span=base)]
     for index, entry in enumerate(server.log.entries, start=base + 1):
         term, is_change = entry.term, isinstance(entry.payload, Configuration)
         title = f"{'configuration change' if is_change else 'entry'} of term {term}"
