@@ -3,7 +3,7 @@
 ``Replicated`` keeps a dataclass with ``@command`` methods identical in several processes, and
 ``Replica`` does so for a ``StateMachine`` of your own. ``Client`` talks to the key-value store.
 ``Blocking`` and ``BlockingClient`` are for code without asyncio. A request that fails raises a
-``ClientError``. The manual is ``docs/library/embedding.md``.
+``ClientError``. The manual is docs/library/embedding.md in the source repository.
 """
 
 from checked_raft import _import_shadowing  # noqa: F401  # isort: skip

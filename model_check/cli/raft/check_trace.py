@@ -27,8 +27,8 @@ Write one line of JSON after each step that changes a node, with the fields that
   vote      for --rules: whom it has voted for in its term; null or -1 for none
   applied   in place of "commit": the last index that it has applied
 
-Only the order of each node's own lines matters. The source repository has more, in
-docs/raft/your-raft.md.
+Only the order of each node's own lines matters.
+See docs/raft/your-raft.md in the source repository.
 """
 
 
