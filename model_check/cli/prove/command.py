@@ -11,6 +11,7 @@ from model_check.cli.prove import protocol
 from model_check.cli.prove.evaluate_lemmas import run_states
 from model_check.cli.prove.report import is_brief
 from model_check.cli.raft.models import mutant_of
+from model_check.diagnostics.suggestions import choices_for
 from model_check.diagnostics.usage import Parser, UsageError, integer, repeatable, switch
 from model_check.raft.proof.prover import (
     Solver,
@@ -137,8 +138,7 @@ def _check_combination(options: argparse.Namespace) -> None:
             raise UsageError(f"--{flag} needs --code")
     for name in options.theory:
         if name not in protocol.THEORY_NAMES:
-            known = ", ".join(protocol.THEORY_NAMES)
-            raise UsageError(f"unknown theory {name!r}: choose from {known}")
+            raise UsageError(f"unknown theory {name!r}: {choices_for(name, protocol.THEORY_NAMES)}")
 
 
 def _dispatch(options: argparse.Namespace) -> int:

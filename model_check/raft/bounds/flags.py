@@ -6,6 +6,7 @@ import argparse
 from functools import cache
 from typing import Any
 
+from model_check.diagnostics.suggestions import suggestion
 from model_check.diagnostics.usage import Parser, UsageError, integer, switch
 from model_check.raft.bounds.setup import (
     ALL_FEATURES,
@@ -92,10 +93,9 @@ class _Add(argparse.Action):
 def _features(text: str) -> frozenset[str]:
     names = ALL_FEATURES if text == "all" else tuple(part.strip() for part in text.split(","))
     for name in names:
-        if name not in (*FEATURES, LOST_DISK):
-            raise argparse.ArgumentTypeError(
-                f"unknown feature {name!r}: choose from {', '.join((*FEATURES, LOST_DISK))}, or all"
-            )
+        if name not in (known := (*FEATURES, LOST_DISK)):
+            meant = suggestion(name, known) or f"choose from {', '.join(known)}, or all"
+            raise argparse.ArgumentTypeError(f"unknown feature {name!r}: {meant}")
     return frozenset(names)
 
 

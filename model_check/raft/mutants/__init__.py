@@ -35,6 +35,7 @@ import msgspec
 
 from model_check.core.errors import ModelError
 from model_check.core.properties import NO_EXCEPTION
+from model_check.diagnostics.suggestions import suggestion
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.bounds.flags import parse, parse_setup, scenarios_of
 from model_check.raft.bounds.setup import Setup
@@ -46,6 +47,7 @@ from spec.invariants import FIGURE_3
 from spec.properties.goals import GOALS
 
 FILES = Path(__file__).parent
+LISTED = "see python -m model_check --list-mutants"
 PATCHED = (
     "spec.log",
     "spec.quorum",
@@ -185,7 +187,8 @@ def every() -> tuple[Mutant, ...]:
 @cache
 def find(name: str) -> Mutant:
     if name not in names():
-        raise UsageError(f"no mutant {name}; choose from {', '.join(names())}")
+        meant = suggestion(name[:1] + name[1:].zfill(2), names())  # B7 is closest to B07
+        raise UsageError(f"unknown mutant {name!r}: {meant or LISTED}")
     try:
         content = msgspec.toml.decode((FILES / f"{name}.toml").read_bytes())
         mutant = msgspec.convert({**content, "file name": name}, Mutant)

@@ -149,6 +149,7 @@ def test_noauth_suggests_the_password_option() -> None:
         (["bench", "--reads", "2"], "0<=x<=1"),
         (["cluster", "up", "--port", "70000"], "1<=x<=64000"),
         (["stats"], "did you mean status?"),
+        (["member", "lst"], "Did you mean 'list'?"),
         (["config", "check", "--config", "{file}/x"], "Not a directory"),
         (["serve", "--hartbeat", "1"], "--heartbeat"),
     ],
