@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import platform
+import re
+import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
@@ -16,6 +18,11 @@ class NotInstalled(Exception):
 def machine() -> str:
     """Describe this machine in one line."""
     return f"{os.cpu_count()} cores, {platform.machine()}, CPython {platform.python_version()}"
+
+
+def version_of(*command: str) -> str:
+    """Return the first version number that a command prints."""
+    return str(re.findall(r"\d+\.\d+\.\d+", subprocess.check_output(command, text=True))[0])
 
 
 def replace_between(begin: str, end: str, text: str, path: Path = Path("BENCHMARKS.md")) -> None:

@@ -34,7 +34,6 @@ SMALLER = (
     "impl.testing --minutes 0.01 --seed 1",
     "tests.mutants pairs-checked-in-one-order",
     "tests.soak --minutes 0.01 --seed 1",
-    "benchmarks.checker --quick",
     "benchmarks.embedded --seconds 0.1 --rounds 1",
     "benchmarks.store.failover_by_round_trip --trials 1 --round-trip 10",
     "benchmarks.checker.features --only '--servers 5 --terms 1'",
@@ -74,10 +73,8 @@ OTHERS = {
     "tests.promises.interfaces": "it rewrites what tests/promises compares",
     "tests.promises.record_release": "it rewrites what tests/promises opens",
     "tests.promises.releases": "it rewrites what tests/promises compares",
-    "benchmarks.checker.models": "test_benchmarks.py runs its searches on smaller models",
-    "benchmarks.checker.peers": "test_benchmarks.py runs its searches on smaller models",
+    "benchmarks.checker.spin": "test_benchmarks.py runs its searches on smaller models",
     "benchmarks.compare_commits": "it needs an idle machine, and a second checkout",
-    "benchmarks.store.failover": "it needs an idle machine",
     "benchmarks.store.server": "it needs an idle machine, and etcd",
 }
 """The commands that are not run in one of the three ways, each with the reason."""

@@ -1,7 +1,7 @@
-"""Benchmarks of the model checker. ``python -m benchmarks.checker`` times its main job.
+"""Benchmarks of the model checker.
 
-* ``features`` records the size of each search of Raft. Both use ``timed_run``.
-* ``peers`` compares checkers on one model, ``election`` or ``bitpacked_election``, each through
-  ``run_one_checker``; see ../README.md.
-* ``models`` compares them on the examples, also with ``naive_search``.
+* ``features`` records the size and the time of each search of Raft.
+* ``spin`` compares the checker with SPIN, on ``election`` and on three of the examples.
+
+Both run the checker through ``timed_run``.
 """

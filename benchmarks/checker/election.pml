@@ -4,15 +4,8 @@
  *     spin -a -DSERVERS=3 -DTERMS=2 election.pml
  *
  * Every variable has as few bits as it needs, every step is one d_step, and a step that would
- * change nothing is not enabled, unless with -DEVERY_STEP. The macros at the end spell out servers
- * and terms.
+ * change nothing is not enabled. The macros at the end spell out servers and terms.
  */
-
-#ifdef EVERY_STEP
-#define IF_CHANGING(guard) true
-#else
-#define IF_CHANGING(guard) (guard)
-#endif
 
 #define FOLLOWER 0
 #define CANDIDATE 1
@@ -45,19 +38,19 @@
 #define REQUEST_VOTE(q, p) ADD(request_##q##_##p, BIT(current_term_##q))
 
 #define RESTART(p) \
-	:: d_step { IF_CHANGING(role_##p != FOLLOWER) -> role_##p = FOLLOWER; votes_##p = 0 }
+	:: d_step { (role_##p != FOLLOWER) -> role_##p = FOLLOWER; votes_##p = 0 }
 
 /* A request of q in term t reaches p: it is granted, or it is denied. */
 #define ON_REQUEST_VOTE(q, p, t) \
 	:: d_step { (request_##q##_##p & BIT(t)) && (current_term_##p < t || \
 			current_term_##p == t && (voted_for_##p == NOBODY || voted_for_##p == q && \
-			IF_CHANGING(!(granted_##p##_##q & BIT(t))))) -> \
+			(!(granted_##p##_##q & BIT(t))))) -> \
 		UPDATE_TERM(p, t); \
 		voted_for_##p = q; \
 		ADD(granted_##p##_##q, BIT(t)) } \
 	:: d_step { (request_##q##_##p & BIT(t)) && (current_term_##p > t || \
 			current_term_##p == t && voted_for_##p != NOBODY && voted_for_##p != q) && \
-			IF_CHANGING(!(denied_##p##_##q & BIT(current_term_##p))) -> \
+			(!(denied_##p##_##q & BIT(current_term_##p))) -> \
 		ADD(denied_##p##_##q, BIT(current_term_##p)) }
 
 #define UPDATE_TERM(p, t) \
@@ -69,11 +62,11 @@
 
 /* An answer of q in term t reaches p: a denial may have a newer term, a vote may be the last. */
 #define ON_DENIED(q, p, t) \
-	:: d_step { (denied_##q##_##p & BIT(t)) && IF_CHANGING(current_term_##p < t) -> \
+	:: d_step { (denied_##q##_##p & BIT(t)) && (current_term_##p < t) -> \
 		UPDATE_TERM(p, t) }
 
 #define ON_GRANTED(q, p, t) \
-	:: d_step { (granted_##q##_##p & BIT(t)) && IF_CHANGING(current_term_##p < t || \
+	:: d_step { (granted_##q##_##p & BIT(t)) && (current_term_##p < t || \
 			current_term_##p == t && role_##p == CANDIDATE && !(votes_##p & (1 << q))) -> \
 		UPDATE_TERM(p, t); \
 		if \

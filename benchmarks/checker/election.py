@@ -1,4 +1,4 @@
-"""Raft leader election without logs (§5.1, §5.2), as a model for comparing checkers.
+"""Raft leader election without logs (§5.1, §5.2), as a model for the comparison with SPIN.
 
 ``election.pml`` is the same model in Promela. Servers time out, vote, and crash and restart at any
 time. A sent message stays in the network, and can be delivered at any time, any number of times.
@@ -61,14 +61,6 @@ class Election(Model[Server, Message, Action, None]):
         """Create the model, with processes numbered from 0."""
         self.processes = tuple(range(servers))
         self.terms = terms
-
-    def messages(self) -> list[Message]:
-        """Return every possible message."""
-        terms = range(1, self.terms + 1)
-        answers = [
-            RequestVoteResponse(term, granted) for term in terms for granted in (True, False)
-        ]
-        return [*map(RequestVote, terms), *answers]
 
     def initial_states(self) -> list[tuple[Server, ...]]:
         """Start all servers as followers in term 0."""
@@ -141,7 +133,3 @@ def on_request_vote(state: Server, source: int, message: RequestVote) -> Step:
 def election_safety(a: Server, b: Server) -> bool:
     """At most one leader in a term."""
     return not (a.role is b.role is Role.LEADER and a.current_term == b.current_term)
-
-
-MODEL = Election(servers=3, terms=2)
-"""The instance that is timed."""

@@ -1,9 +1,9 @@
 """Benchmarks of the key-value server.
 
-* ``server`` compares its throughput with etcd and ``pysyncobj_server``, under ``load_generator``.
-  It then runs ``write_outage``, ``pauses`` and ``bulk_load``.
+* ``server`` compares its throughput with etcd, Redis and ``pysyncobj_server``, under
+  ``load_generator``. It then runs ``write_outage`` and ``bulk_load``.
 * ``script_rate`` compares its scripts per second with those of Redis.
-* ``failover`` times elections of real processes, and ``failover_by_round_trip`` of simulated ones.
+* ``failover_by_round_trip`` times elections on simulated networks.
 * ``latency`` sets each kind of request beside its physical limit.
 * ``memory`` measures the peak memory, and ``profile_server`` the CPU time of each stage.
 

@@ -163,6 +163,8 @@ KINDS = (
     Kind("watcher", watch, follower_round_trips=1.5),
 )
 LOCK = "embedded lock hand-over"
+ON_THE_PAGE = ("`SET`", "`GET`", LOCK)
+"""The rows that ``--write`` measures."""
 
 
 @dataclass(frozen=True)
@@ -254,20 +256,20 @@ def lock_hand_over(hardware: Hardware, at_leader: bool, locks: int) -> Cell:
         return Cell(1000 * mean(members._simulation.run(run())), limit_ms)
 
 
-def table(word: str, networks: Sequence[Hardware]) -> str:
-    """Measure the kinds of request that have ``word`` in their name."""
+def table(names: Sequence[str], networks: Sequence[Hardware]) -> str:
+    """Measure the kinds of request with these names."""
     rows: dict[str, list[str]] = {}
 
     def add(name: str, at_leader: bool, cells: Sequence[Cell]) -> None:
         row = rows.setdefault(f"{name} | {'leader' if at_leader else 'follower'}", [])
         row.append(f"{' / '.join(map(str, cells))} ({cells[0].limit_ms:g})")
 
-    kinds = [kind for kind in KINDS if word in kind.name]
+    kinds = [kind for kind in KINDS if kind.name in names]
     for hardware in networks:
         with store_on(hardware) as measure:
             for kind, at_leader in product(kinds, (True, False)):
                 add(kind.name, at_leader, [measure(kind, at_leader, n) for n in CLIENTS])
-        if word in LOCK:
+        if LOCK in names:
             for at_leader in (True, False):
                 add(LOCK, at_leader, [lock_hand_over(hardware, at_leader, n) for n in CLIENTS])
     titles = [f"round trip {h.round_trip_ms:g} ms, fsync {h.fsync_ms:g} ms" for h in networks]
@@ -281,15 +283,17 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.store.latency", description=__doc__)
     parser.add_argument("word", nargs="?", default="", help="only rows with this in their name")
     parser.add_argument("--ms", type=float, nargs=2, metavar=("ROUND_TRIP", "FSYNC"))
-    parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
+    parser.add_argument("--write", action="store_true", help="write the main rows to BENCHMARKS.md")
     options = parser.parse_args()
     if options.write and (options.word or options.ms):
-        parser.error("--write needs the whole table")
-    if not any(options.word in name for name in (LOCK, *(kind.name for kind in KINDS))):
+        parser.error("--write chooses its own rows and networks")
+    every = ON_THE_PAGE if options.write else (*(kind.name for kind in KINDS), LOCK)
+    names = [name for name in every if options.word in name]
+    if not names:
         parser.error(f"no row has {options.word!r} in its name")
     if options.ms and not all(0 < ms <= 60 for ms in options.ms):
         parser.error("--ms takes times above 0 and up to 60, which the default timers allow")
-    text = table(options.word, [Hardware(*options.ms)] if options.ms else HARDWARE)
+    text = table(names, [Hardware(*options.ms)] if options.ms else HARDWARE)
     print(text)
     if options.write:
         replace_between(BEGIN, END, text)

@@ -7,16 +7,15 @@ one Redis that makes each write durable before it replies.
 from __future__ import annotations
 
 import argparse
-import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.common import ROOT, machine, replace_between
-from benchmarks.store.cluster import ask, leader_of, processes, running, wait_for
+from benchmarks.common import ROOT, NotInstalled, machine, replace_between
+from benchmarks.store.cluster import ask, leader_of, running, wait_for
 from benchmarks.store.load_generator import RATE_LIMITER
-from benchmarks.store.server import Served, measure
-from impl.store.cli.local_cluster import HOST, LocalCluster, choose_ports
+from benchmarks.store.server import Served, measure, redis
+from impl.store.cli.local_cluster import HOST, LocalCluster
 
 CLIENTS = (16, 128, 512)
 
@@ -39,13 +38,12 @@ def table(folder: Path, seconds: float) -> Iterator[str]:
         follower = next(member for member in nodes.ports if member != leader)
         yield row("this server, at the leader", nodes.ports[leader].clients, seconds)
         yield row("this server, at a follower", nodes.ports[follower].clients, seconds)
-    if (program := shutil.which("redis-server")) is None:
-        yield "| Redis | not installed: `apt-get install redis-server` | | |"
-        return
-    port = choose_ports(1, 27000)[0].clients
-    command = [program, "--bind", HOST, "--port", str(port), "--dir", str(folder), "--save", ""]
-    with processes([[*command, "--appendonly", "yes", "--appendfsync", "always"]], folder):
-        yield row("one Redis, `appendfsync always`", port, seconds)
+    try:
+        with redis(folder) as served:
+            port = int(served.leader.rpartition(":")[2])
+            yield row(f"{served.title}, `appendfsync always`", port, seconds)
+    except NotInstalled as missing:
+        yield f"| Redis | {missing} | | |"
 
 
 def main() -> None:

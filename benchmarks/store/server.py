@@ -1,15 +1,16 @@
-"""``python -m benchmarks.store.server``: compare the server with etcd and PySyncObj.
+"""``python -m benchmarks.store.server``: compare the server with etcd, Redis and PySyncObj.
 
-Three nodes and the load share this machine. Every server gets the same closed loop of clients
-(``benchmarks.store.load_generator``), sent to its leader; ours also gets redis-benchmark.
-``--write`` puts the tables into BENCHMARKS.md. A server that is not installed gets a row
-that says so.
+The nodes and the load share this machine. Every server gets the same closed loop of clients
+(``benchmarks.store.load_generator``), sent to its leader; ours and Redis also get pipelines from
+redis-benchmark. ``--write`` puts the tables into BENCHMARKS.md. A server that is not installed gets
+a row that says so.
 """
 
 from __future__ import annotations
 
 import argparse
 import csv
+import importlib.metadata
 import importlib.util
 import json
 import os
@@ -20,28 +21,30 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.common import ROOT, NotInstalled, machine, replace_between
-from benchmarks.store import bulk_load, pauses, write_outage
+from benchmarks.common import ROOT, NotInstalled, machine, replace_between, version_of
+from benchmarks.store import bulk_load, write_outage
 from benchmarks.store.cluster import ask, leader_of, processes, running, wait_for
 from impl.store.cli.local_cluster import HOST, LocalCluster, choose_ports
 
-SCENARIOS = {"failover": write_outage.table, "stalls": pauses.table, "bulk load": bulk_load.table}
+SCENARIOS = {"failover": write_outage.table, "bulk load": bulk_load.table}
 """The further tables of this server, by the names of their markers in BENCHMARKS.md."""
 CONNECTIONS = (1, 16, 64, 256)
+PIPELINE = 16
 
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """A running cluster: its leader's address, its protocol and its processes."""
+    """A running cluster: its leader's address, its protocol, its processes and its name."""
 
     leader: str
     protocol: str
     pids: Sequence[int]
+    title: str = "this server"
 
 
 @contextmanager
@@ -85,14 +88,29 @@ def etcd(folder: Path) -> Iterator[Served]:
                     return f"127.0.0.1:{p.clients}"
             return None
 
-        yield Served(wait_for(leader, "a leader of etcd"), "grpc", pids)
+        title = f"etcd {version_of(program, '--version')}"
+        yield Served(wait_for(leader, "a leader of etcd"), "grpc", pids, title)
 
 
 @contextmanager
-def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
-    """Run three nodes of a dictionary on PySyncObj, in its fastest mode."""
+def redis(folder: Path) -> Iterator[Served]:
+    """Run one Redis without replicas, which makes each write durable before it replies."""
+    program = shutil.which("redis-server")
+    if program is None:
+        raise NotInstalled("not installed: `apt-get install redis-server`")
+    port = choose_ports(1, 27000)[0].clients
+    command = [program, "--bind", HOST, "--port", str(port), "--dir", str(folder), "--save", ""]
+    with processes([[*command, "--appendonly", "yes", "--appendfsync", "always"]], folder) as pids:
+        wait_for(lambda: ask(port, "PING") == b"PONG", "Redis")
+        title = f"one Redis {version_of(program, '--version')}"
+        yield Served(f"{HOST}:{port}", "resp", pids, title)
+
+
+@contextmanager
+def pysyncobj(folder: Path) -> Iterator[Served]:
+    """Run three nodes of a dictionary on PySyncObj, with a journal, in its fastest mode."""
     if importlib.util.find_spec("pysyncobj") is None:
-        raise NotInstalled("not installed: `pip install -e '.[bench]'`")
+        raise NotInstalled("not installed: `pip install -e '.[test]'`")
     ports = choose_ports(3, 37000)
     own = [f"127.0.0.1:{p.peers}" for p in ports]
     commands = []
@@ -105,7 +123,7 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
             own[i],
         ]
         command += [address for address in own if address != own[i]]
-        commands.append([*command, *(["--journal", str(folder / f"{i}")] if has_journal else [])])
+        commands.append([*command, "--journal", str(folder / f"{i}")])
     with processes(commands, folder) as pids:
 
         def leader() -> str | None:
@@ -115,7 +133,11 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
                     return f"127.0.0.1:{p.clients}"
             return None
 
-        yield Served(wait_for(leader, "a leader of PySyncObj"), "resp", pids)
+        title = f"PySyncObj {importlib.metadata.version('pysyncobj')}"
+        yield Served(wait_for(leader, "a leader of PySyncObj"), "resp", pids, title)
+
+
+SYSTEMS = {"ours": ours, "etcd": etcd, "redis": redis, "pysyncobj": pysyncobj}
 
 
 # --- Measuring ----------------------------------------------------------------------------------
@@ -129,7 +151,7 @@ class Cell:
     p50_ms: float
     p99_ms: float
     servers_us: float
-    """The CPU time of all three nodes per operation."""
+    """The CPU time of all nodes per operation."""
     load_us: float
     errors: int
 
@@ -168,34 +190,39 @@ def measure(served: Served, operation: str, connections: int, seconds: float) ->
     )
 
 
-def row(name: str, served: Served, operation: str, seconds: float) -> tuple[str, list[Cell]]:
-    """Run all loads of one operation; return the table row and its cells."""
-    cells = [measure(served, operation, connections, seconds) for connections in CONNECTIONS]
-    cpu = f"{cells[2].servers_us:.0f} + {cells[2].load_us:.0f}"
-    return f"| {name} | {' | '.join(map(str, cells))} | {cpu} |", cells
+def row(served: Served, operation: str, cells: Sequence[object]) -> str:
+    return f"| {served.title}: {operation.upper()} | {' | '.join(map(str, cells))} |"
 
 
-def redis_benchmark(served: Served, cells: dict[str, list[Cell]], seconds: float) -> list[str]:
-    """Run redis-benchmark with and without pipelining, for about ``seconds`` each."""
+def pipelined(served: Served, operation: str, connections: int, requests: int) -> str:
+    """Send pipelines with redis-benchmark, and return the cell."""
     program = shutil.which("redis-benchmark")
     if program is None:
-        return ["| redis-benchmark | not installed: `apt-get install redis-tools` | | | |"]
-    port = served.leader.rpartition(":")[2]
-    lines = []
-    for operation in ("set", "get"):
-        for pipeline in (1, 16):
-            texts = []
-            for connections, cell in zip(CONNECTIONS, cells[operation], strict=True):
-                count = max(1000, int(seconds * cell.per_second) * (1 if pipeline == 1 else 4))
-                command = [program, "-p", port, "-t", operation, "-d", "128", "-r", "10000"]
-                command += ["-c", str(connections), "-P", str(pipeline), "-n", str(count), "--csv"]
-                run = subprocess.run(command, capture_output=True, text=True, check=True)
-                found = list(csv.DictReader(run.stdout.splitlines()))[-1]
-                p50, p99 = float(found["p50_latency_ms"]), float(found["p99_latency_ms"])
-                texts.append(f"{float(found['rps']):,.0f} ({p50:.1f} / {p99:.0f})")
-            name = operation.upper() + (f" `-P {pipeline}`" if pipeline > 1 else "")
-            lines.append(f"| {name} | {' | '.join(texts)} |")
-    return lines
+        return "not installed: `apt-get install redis-tools`"
+    command = [program, "-p", served.leader.rpartition(":")[2], "-t", operation, "--csv"]
+    command += ["-d", "128", "-r", "10000", "-c", str(connections), "-P", str(PIPELINE)]
+    command += ["-n", str(max(requests, PIPELINE * connections))]
+    run = subprocess.run(command, capture_output=True, text=True, check=True)
+    found = list(csv.DictReader(run.stdout.splitlines()))[-1]
+    p50, p99 = float(found["p50_latency_ms"]), float(found["p99_latency_ms"])
+    return f"{float(found['rps']):,.0f} ({p50:.1f} / {p99:.0f})"
+
+
+def rows(system: str, folder: Path, seconds: float) -> Iterator[tuple[str, str]]:
+    """Run all loads on one system. Yield each row, with the name of its table."""
+    try:
+        with SYSTEMS[system](folder) as served:
+            for operation in ("set", "get"):
+                cells = {n: measure(served, operation, n, seconds) for n in CONNECTIONS}
+                cpu = f"{cells[64].servers_us:.0f} + {cells[64].load_us:.0f}"
+                yield "throughput", row(served, operation, [*cells.values(), cpu])
+                if system in ("ours", "redis"):
+                    # Pipelines are several times faster, so this many requests take about as long.
+                    counts = {n: int(4 * seconds * cell.per_second) for n, cell in cells.items()}
+                    texts = [pipelined(served, operation, *each) for each in counts.items()]
+                    yield "pipelines", row(served, operation, texts)
+    except NotInstalled as missing:
+        yield "throughput", f"| {system} | {missing} | | | | |"
 
 
 def sync_us(folder: Path) -> float:
@@ -221,67 +248,30 @@ def heading(first: str, last: Sequence[str] = ()) -> list[str]:
 def main() -> None:
     """Print the tables, and save them with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.store.server", description=__doc__)
-    parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
     parser.add_argument("--seconds", type=float, default=4.0, help="duration of each load")
-    parser.add_argument("--only", choices=["ours", "etcd", "pysyncobj"], help="one server")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
+    choice.add_argument("--only", choices=SYSTEMS, help="only the throughput of one server")
     options = parser.parse_args()
-    lines: list[str] = []
-
-    def emit(*new: str) -> None:
-        lines.extend(new)
-        print("\n".join(new), flush=True)
-
-    systems: list[tuple[str, str, Callable[[Path], AbstractContextManager[Served]]]] = [
-        ("ours", "this server", ours),
-        ("etcd", "etcd, gRPC", etcd),
-        ("pysyncobj", "PySyncObj, no journal", lambda f: pysyncobj(f, has_journal=False)),
-        ("pysyncobj", "PySyncObj with its journal", lambda f: pysyncobj(f, has_journal=True)),
-    ]
-    found: dict[tuple[str, str], list[Cell]] = {}
-    redis: list[str] = []
-    with tempfile.TemporaryDirectory(dir=ROOT) as name:
-        folder = Path(name)
-        emit(f"{machine()}; an fsync of 4 KiB takes {sync_us(folder):,.0f} µs\n")
-        emit(*heading("128 bytes", ["µs of CPU, nodes + load (64)"]))
-        for key, title, start in systems:
-            if options.only not in (None, key):
-                continue
-            place = folder / title.replace(" ", "-").replace(",", "")
-            place.mkdir()
-            try:
-                with ExitStack() as stack:
-                    served = stack.enter_context(start(place))
-                    for operation in ("set", "get"):
-                        line, cells = row(
-                            f"{title}: {operation.upper()}", served, operation, options.seconds
-                        )
-                        found[title, operation] = cells
-                        emit(line)
-                    if key == "ours":
-                        mine = {operation: found[title, operation] for operation in ("set", "get")}
-                        redis = redis_benchmark(served, mine, options.seconds)
-            except NotInstalled as missing:
-                emit(f"| {title} | {missing} | | | | |")
-        for operation in ("set", "get"):
-            own = found.get(("this server", operation), [])
-            others = found.get(("etcd, gRPC", operation), [])
-            times = [
-                f"{a.per_second / b.per_second:.1f}" for a, b in zip(own, others, strict=False)
-            ]
-            if times:
-                emit(f"| **{operation.upper()}/s relative to etcd** | {' | '.join(times)} | |")
-    tables = {"throughput": lines}
-    if redis:
-        tables["redis-benchmark"] = [*heading("redis-benchmark, this server"), *redis]
-        print("", *tables["redis-benchmark"], sep="\n", flush=True)
-    if options.only in (None, "ours"):
+    with tempfile.TemporaryDirectory(dir=ROOT) as folder:
+        hardware = f"{machine()}; an fsync of 4 KiB takes {sync_us(Path(folder)):,.0f} µs\n"
+    tables = {
+        "throughput": [hardware, *heading("requests", ["µs of CPU, nodes + load"])],
+        "pipelines": heading(f"pipelines of {PIPELINE}"),
+    }
+    for system in [options.only] if options.only else SYSTEMS:
+        with tempfile.TemporaryDirectory(dir=ROOT) as folder:
+            for title, line in rows(system, Path(folder), options.seconds):
+                print(f"{title}: {line}", file=sys.stderr, flush=True)
+                tables[title].append(line)
+    if not options.only:
         for title, table in SCENARIOS.items():
-            with tempfile.TemporaryDirectory(dir=ROOT) as name:
-                tables[title] = [*table(Path(name))]
-            print("", *tables[title], sep="\n", flush=True)
+            with tempfile.TemporaryDirectory(dir=ROOT) as folder:
+                tables[title] = table(Path(folder))
+    print(*("\n".join(lines) for lines in tables.values()), sep="\n\n")
     if options.write:
-        for title, rows in tables.items():
-            replace_between(f"<!-- begin: {title} -->", f"<!-- end: {title} -->", "\n".join(rows))
+        for title, lines in tables.items():
+            replace_between(f"<!-- begin: {title} -->", f"<!-- end: {title} -->", "\n".join(lines))
 
 
 if __name__ == "__main__":

@@ -15,8 +15,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from benchmarks.store.cluster import crash, restart, running
-from benchmarks.store.failover import elections
+from benchmarks.store.cluster import crash, leader_of, restart, running
 from impl.client import Client, OutcomeUnknown
 from impl.store.cli.local_cluster import LocalCluster
 
@@ -47,8 +46,8 @@ class CounterClient:
 
 
 def kill_leader(nodes: LocalCluster) -> int:
-    """Kill the most recently elected leader, and return its number."""
-    _, leader = elections(nodes)[-1]
+    """Kill the leader, and return its number."""
+    leader = leader_of(nodes)
     crash(nodes, leader)
     return leader
 

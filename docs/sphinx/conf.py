@@ -26,7 +26,7 @@ extensions = [
     "source_pages",
 ]
 root_doc = "README"
-include_patterns = ["*.md", "benchmarks/*.md", "docs/**"]
+include_patterns = ["*.md", "docs/**"]
 exclude_patterns = [".*", "build"]
 
 myst_heading_anchors = 6

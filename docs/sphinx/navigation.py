@@ -11,7 +11,16 @@ from sphinx.application import Sphinx
 from sphinx.errors import ConfigError
 
 SECTIONS = {
-    "Raft": ["tutorial", "raft", "invariants", "your-raft", "variants", "proofs", "glossary"],
+    "Raft": [
+        "tutorial",
+        "raft",
+        "invariants",
+        "conformance",
+        "your-raft",
+        "variants",
+        "proofs",
+        "glossary",
+    ],
     "The checker": ["checker", "modelling", "api/model-check"],
     "The stateful tests": ["testing/stateful", "api/simulator"],
     "The store": ["store", "guarantees", "compatibility", "operations", "lost-disks", "reference"],
@@ -26,7 +35,7 @@ SECTIONS = {
         "internals/testing",
         "CONTRIBUTING",
     ],
-    "Results": ["BENCHMARKS", "benchmarks/README", "results/*"],
+    "Results": ["BENCHMARKS", "results/*"],
 }
 """Each pattern matches the end of a page's path, without the suffix."""
 

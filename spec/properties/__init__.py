@@ -1,4 +1,4 @@
-"""The properties beyond Figure 3, a file for each topic; docs/raft/invariants.md lists them.
+"""The properties beyond Figure 3, a file for each topic; docs/raft/ has two pages of them.
 
 They are read like those of ``spec.invariants``. The decorator of each names its ``Tier``.
 

@@ -1,4 +1,4 @@
-"""Generate docs/raft/invariants.md from the properties of ``spec`` and their docstrings."""
+"""Generate the two pages of properties from their code and docstrings in ``spec``."""
 
 from __future__ import annotations
 
@@ -36,6 +36,17 @@ EVIDENCE = {
     "one_change_at_a_time": "model-checked; only the first half of the sentence is proved",
     "reads_are_linearizable": "model-checked; the lemma of this name is proved for ReadIndex",
 }
+INVARIANTS = [prop for prop in PROPERTIES if prop.tier in (Tier.SAFETY, Tier.SUPPORTING)]
+"""The properties on the first page."""
+OTHERS = [prop for prop in PROPERTIES if prop not in INVARIANTS]
+BEYOND_FIGURE_3 = """\
+Each property has a *tier*. The first two tiers follow here, and the others on [a second
+page](conformance.md). The model of [lost disks](../../proofs.md#lost-disks) has its own properties.
+
+{tiers}
+
+A parameter of the type `Annotated[frozenset[ServerId], relation]` is the set of all servers in that
+relation to the parameter before it. Other names are defined [at the end](#further-definitions)."""
 
 
 def anchor(heading):
@@ -128,32 +139,50 @@ def tiers():
     return "\n".join(["| Tier | Meaning |", "|---|---|", *rows])
 
 
-def index(by_heading):
-    rows = ["| Topic | Property | Tier | Proved |", "|---|---|---|---|"]
-    for heading, members in by_heading.items():
-        for one in members:
-            topic = f"**[{heading}](#{anchor(heading)})**" * (one is members[0])
-            tier, proved = getattr(one, "tier", Tier.PROGRESS), EVIDENCE.get(one.name) == "proved"
-            rows.append(
-                f"| {topic} | [{one.title}](#{anchor(one.title)}) | {tier} | {'yes' * proved} |"
-            )
-    return "\n".join(rows)
+def link_to(name):
+    """Return a link to the section of a property or goal, from a page beside its own."""
+    (one,) = (one for one in (*PROPERTIES, *GOALS) if one.name == name)
+    page = "invariants.md" if one in INVARIANTS else "conformance.md"
+    return f"[{one.title}]({page}#{anchor(one.title)})"
+
+
+def by_topic(properties, killed):
+    """Yield the heading of each topic, and then the sections of its properties by tier."""
+    topics = {heading: [] for heading in TOPICS.values()}
+    for prop in sorted(properties, key=lambda prop: list(Tier).index(prop.tier)):
+        topics.setdefault(TOPICS.get(prop.topic, prop.topic.capitalize()), []).append(prop)
+    for heading, members in topics.items():
+        if members:
+            yield f"## {heading}"
+            yield from (section(prop, killed) for prop in members)
 
 
 def invariants_page():
-    """Return the generated part of the page."""
+    """Return the generated part of the page of safety and supporting properties."""
     killed = killed_mutants()
-    by_heading = {heading: [] for heading in TOPICS.values()}
-    for prop in sorted(PROPERTIES, key=lambda prop: list(Tier).index(prop.tier)):
-        if prop not in FIGURE_3:
-            by_heading.setdefault(TOPICS.get(prop.topic, prop.topic.capitalize()), []).append(prop)
-    parts = ["## Figure 3", *(section(prop, killed) for prop in FIGURE_3)]
     basic = definition_rows([prop.predicate for prop in FIGURE_3])
-    parts += ["## Definitions", "These are the names in the code above.", definitions(basic)]
-    parts += ["## Index", tiers(), index({**by_heading, "Goals": GOALS})]
-    for heading, members in by_heading.items():
-        parts += [f"## {heading}", *(section(prop, killed) for prop in members)]
-    parts += [
+    further = definition_rows([prop.predicate for prop in INVARIANTS])
+    parts = [
+        "## Figure 3",
+        *(section(prop, killed) for prop in FIGURE_3),
+        "## Definitions",
+        "These are the names in the code above.",
+        definitions(basic),
+        "## Beyond Figure 3",
+        BEYOND_FIGURE_3.format(tiers=tiers()),
+        *by_topic([prop for prop in INVARIANTS if prop not in FIGURE_3], killed),
+        "## Further definitions",
+        "These are the other names in the code, besides [those of Figure 3](#definitions).",
+        definitions(row for row in further if row not in basic),
+    ]
+    return "\n\n".join(parts)
+
+
+def conformance_page():
+    """Return the generated part of the page of the other properties, and of the goals."""
+    killed = killed_mutants()
+    parts = [
+        *by_topic(OTHERS, killed),
         "## Goals",
         "These must stay possible from every state, even if its messages are lost. The first "
         "function of each returns the progress that must be reachable, and the second the progress "
@@ -166,11 +195,13 @@ def invariants_page():
             code_block(goal.asked, goal.reached),
             references(goal, "progress", goal.asked, killed),
         ]
-    functions = [prop.predicate for prop in PROPERTIES]
+    functions = [prop.predicate for prop in OTHERS]
     functions += [function for goal in GOALS for function in (goal.asked, goal.reached)]
+    known = definition_rows([prop.predicate for prop in INVARIANTS])
     parts += [
-        "## Further definitions",
-        "These are the other names in the code, besides [those of Figure 3](#definitions).",
-        definitions(row for row in definition_rows(functions) if row not in basic),
+        "## Definitions",
+        "These are the names in the code, besides those of [Figure 3](invariants.md#definitions) "
+        "and of [the other invariants](invariants.md#further-definitions).",
+        definitions(row for row in definition_rows(functions) if row not in known),
     ]
     return "\n\n".join(parts)

@@ -448,11 +448,6 @@ def test_import_error_names_a_user_module_that_shadows_our_package(tmp_path, pat
     assert f"hides the package {path[:4]!r}" in done.stderr
 
 
-def test_embedded_benchmark_runs():
-    words = [sys.executable, "-m", "benchmarks.embedded", "--seconds", "0.2", "--rounds", "1"]
-    assert subprocess.check_output(words, cwd=ROOT, text=True).count("CPU µs/call") >= 2
-
-
 def test_mypy_checks_the_argument_and_result_types_of_calls(tmp_path):
     (tmp_path / "program.py").write_text(
         "from checked_raft import Replicated\n"
