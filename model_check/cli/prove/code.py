@@ -118,11 +118,7 @@ def attempt(subject: Subject, events: Sequence[str], *, quiet: bool) -> list[Fou
         print(f"{'event':<24}{'paths':>7}{'queries':>9}{'seconds':>9}", flush=True)
     for event in prove(subject, events, os.cpu_count() or 1):
         found.append(event)
-        if not quiet:
-            print(format_row(event), flush=True)
-        elif event.doubts:
-            print(f"{status_of(event)}: {event.event}")
-        print_doubts(event)
+        print_event(event, quiet=quiet)
         if subject.mutant and event.status == "refuted":
             break
     return found
@@ -135,8 +131,14 @@ def report_gaps(subject: Subject) -> list[str]:
     return gaps_of(subject)
 
 
-def print_doubts(event: Found) -> None:
-    """Print the first reasons why an event is not proved."""
+def print_event(event: Found, *, quiet: bool) -> None:
+    """Print an event's row, and the first reasons why it is not proved."""
+    status = event.status.replace("unknown", "open")
+    if not quiet:
+        figures = f"{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}"
+        print(f"{event.event:<24}{figures}  {status}", flush=True)
+    elif event.doubts:
+        print(f"{status}: {event.event}")
     for why in [*dict.fromkeys(event.doubts)][:MAX_SHOWN_PATHS]:
         print("    " + why.replace("\n", "\n      "), flush=True)
 
@@ -191,16 +193,6 @@ def chosen(subject: Subject, only: Sequence[str]) -> list[str]:
             )
         found += events
     return list(dict.fromkeys([*found, *NEW_EVENTS]))
-
-
-def status_of(event: Found) -> str:
-    return event.status.replace("unknown", "open")
-
-
-def format_row(event: Found) -> str:
-    """Format an event's row: its paths, queries, time and status."""
-    status = status_of(event)
-    return f"{event.event:<24}{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}  {status}"
 
 
 def untried(found: Sequence[Found]) -> list[str]:

@@ -13,12 +13,7 @@ from model_check.cli.prove.report import is_brief
 from model_check.cli.raft.models import mutant_of
 from model_check.diagnostics.suggestions import choices_for
 from model_check.diagnostics.usage import Parser, UsageError, integer, repeatable, switch
-from model_check.raft.proof.prover import (
-    Solver,
-    exporting,
-    with_cvc5,
-    with_z3,
-)
+from model_check.raft.proof.prover import Solver, exporting, with_cvc5, with_z3
 from model_check.reporting.result import EXIT_OK
 
 SOLVERS: dict[str, Callable[[int, float], Solver]] = {"z3": with_z3, "cvc5": with_cvc5}

@@ -22,13 +22,7 @@ from model_check.raft.proof.protocol.theory import (
     without_guard,
     without_lemma,
 )
-from model_check.raft.proof.prover import (
-    Answer,
-    Obligation,
-    Solver,
-    guards,
-    obligations,
-)
+from model_check.raft.proof.prover import Answer, Obligation, Solver, guards, obligations
 from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
 
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {

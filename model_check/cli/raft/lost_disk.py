@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import json
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 
 from model_check.checker import check
 from model_check.cli.report import SCHEMA_VERSION, scope_json, summary, to_json
+from model_check.cli.result_files import save_json
 from model_check.diagnostics.usage import UsageError
 from model_check.model import Omission
 from model_check.raft.lost_disk.model import OTHER_SCENARIOS, LostDiskModel
@@ -45,8 +44,7 @@ def run_scenarios(
     failed = f" (--scenario {models[len(results) - 1].scenario.name})"
     print(f"{last}{failed if last.exit_code != EXIT_OK else ''}")
     if options.json:
-        text = json.dumps(_to_json(models, results), indent=2) + "\n"
-        Path(options.json).write_text(text, encoding="utf-8")
+        save_json(_to_json(models, results), options.json)
     return last.exit_code
 
 

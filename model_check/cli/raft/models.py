@@ -78,7 +78,7 @@ def raft_model(
     return RaftModel(
         setup if reduced else setup.unreduced(),
         rules,
-        _refinement(setup) if options.refinement else (),
+        [_refinement(setup)] if options.refinement else [],
         early_timeouts=early_timeouts and mutant is None,
         stale_requests=early_timeouts,
         bug=bug,
@@ -121,31 +121,25 @@ def selected(options: argparse.Namespace, model: RaftModel) -> list[str]:
     return with_tiers_expanded(options.property, available)
 
 
-def _refinement(setup: Setup) -> tuple[Property, ...]:
+def _refinement(setup: Setup) -> Property:
     """Return the property that each server step refines the abstract protocol. Imports z3."""
-    if setup.leases:
-        raise UsageError(
-            "--refinement does not support leases: the abstract protocol has no clocks"
-        )
-    if setup.membership and setup.membership.one_server:
-        raise UsageError(
-            "--refinement does not support single-server changes, only joint consensus"
-        )
-    if setup.parallel_write:
-        raise UsageError(
-            "--refinement does not support parallel-write: abstract writes are durable at once"
-        )
+    unsupported = {
+        "leases: the abstract protocol has no clocks": setup.leases,
+        "single-server changes, only joint consensus": "single-server" in setup.extensions,
+        "parallel-write: abstract writes are durable at once": setup.parallel_write,
+    }
+    for feature, is_on in unsupported.items():
+        if is_on:
+            raise UsageError(f"--refinement does not support {feature}")
     from model_check.raft.proof.protocol.theory import theory_about
     from model_check.raft.proof.refinement.abstraction import Abstraction
     from model_check.raft.proof.refinement.concrete_steps import refinement_of
 
     predicate = refinement_of(Abstraction(theory_about(setup).state))
-    return (
-        Property(
-            name="refinement",
-            over=(AnyStep(),),
-            predicate=of_steps(predicate),
-            title="Refinement",
-            sentence=" ".join((predicate.__doc__ or "").split()),
-        ),
+    return Property(
+        name="refinement",
+        over=(AnyStep(),),
+        predicate=of_steps(predicate),
+        title="Refinement",
+        sentence=" ".join((predicate.__doc__ or "").split()),
     )

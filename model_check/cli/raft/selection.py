@@ -132,8 +132,10 @@ class RaftSelection(Selection):
     def advice(self, result: Result, options: argparse.Namespace) -> str:
         return advice(result, self.model.setup, options)
 
-    def legend(self, trace: str) -> str:
-        return legend_of(trace)
+    @staticmethod
+    def legend(trace: str) -> str:
+        """Explain only those notations of Raft that the text of a trace uses."""
+        return "; ".join(text for pattern, text in LEGEND.items() if re.search(pattern, trace))
 
     def json_fields(self) -> dict[str, object]:
         setup = self.model.setup
@@ -151,11 +153,6 @@ class LostDiskSelection(Selection):
         bounds = [*self.model.scenario.bounds(), *COMMON_BOUNDS]
         shown = bounds if options.details else map(_without_what_it_hides, bounds)
         return [self.model.name, *shown, f"faults: {NETWORK}"]
-
-
-def legend_of(trace: str) -> str:
-    """Explain only those notations of Raft that the text of a trace uses."""
-    return "; ".join(text for pattern, text in LEGEND.items() if re.search(pattern, trace))
 
 
 def _without_what_it_hides(bound: str) -> str:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from textwrap import fill
 
 from model_check.cli.raft.advice import command
-from model_check.cli.raft.selection import legend_of
+from model_check.cli.raft.selection import RaftSelection
 from model_check.cli.report import SCHEMA_VERSION, counterexample, scope_json
 from model_check.model import Omission
 from model_check.raft.bounds.flags import LOST_DISK, parse
@@ -63,11 +63,11 @@ def findings(answer: Answer, subject: Sequence[str]) -> list[str]:
         lines += ["These rules differ from Figure 2 and its extensions:", *differences, ""]
     if worst := answer.worst:
         caption = f"counterexample, with {worst.rung.flags}:"
-        lines += counterexample(worst.trace, caption, legend_of)
+        lines += counterexample(worst.trace, caption, RaftSelection.legend)
     elif doubtful := next((one for one in answer.doubtful if one.unconfirmed), None):
         assert doubtful.unconfirmed
         caption = f"unconfirmed counterexample, with {doubtful.rung.flags}:"
-        lines += counterexample(doubtful.unconfirmed, caption, legend_of)
+        lines += counterexample(doubtful.unconfirmed, caption, RaftSelection.legend)
     if answer.result in ("unsafe", "interrupted"):
         return lines
     if answer.disjoint_quorums:
