@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from model_check.diagrams.svg import BOLD, CELL, LINE, STYLE, draw_cell, shorten, text
+from model_check.diagrams.svg import BOLD, CELL, LINE, document, draw_cell, shorten, text
 from model_check.diagrams.timeline import Timeline
 from model_check.model import Look
 
@@ -65,12 +65,7 @@ def logs_svg_of(timeline: Timeline) -> str:
         parts.append(f'<text class="{kind}" x="10" y="{bottom}">{text(note)}</text>')
         bottom += LINE + 4
     width = max(LEFT + column * len(stages), *(20 + int(BOLD * len(note)) for _, note in notes))
-    return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" class="run" role="img" width="{width}" '
-        f'height="{bottom}" viewBox="0 0 {width} {bottom}" '
-        f'aria-label="Logs: {text(timeline.name)}"><style>{STYLE}</style>'
-        f'<rect width="100%" height="100%" fill="var(--paper)"/>{"".join(parts)}</svg>'
-    )
+    return document(f"Logs: {timeline.name}", width, bottom, parts)
 
 
 def _stage(stage: Stage, x: int, longest: int) -> Iterator[str]:

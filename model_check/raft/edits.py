@@ -14,11 +14,6 @@ import spec
 
 def changed_rules() -> str:
     """Name the edited functions and classes in a phrase; return an empty one if none is known."""
-    names = re.findall(r"^@@ .* @@ (?:def|class) (\w+)", _diff(), re.MULTILINE)
-    return f"uncommitted changes in {', '.join(dict.fromkeys(names))}" if names else ""
-
-
-def _diff() -> str:
     command = ["git", "diff", "--unified=0", "--relative", "--no-color", "HEAD", "--", "."]
     try:
         found = subprocess.run(
@@ -26,4 +21,6 @@ def _diff() -> str:
         )
     except (OSError, subprocess.TimeoutExpired):
         return ""
-    return found.stdout.decode(errors="replace")
+    diff = found.stdout.decode(errors="replace")
+    names = re.findall(r"^@@ .* @@ (?:def|class) (\w+)", diff, re.MULTILINE)
+    return f"uncommitted changes in {', '.join(dict.fromkeys(names))}" if names else ""

@@ -22,6 +22,7 @@ EXIT_WITNESS = 13
 EXIT_DEAD_END = 14
 EXIT_FAULT = 70
 EXIT_INTERRUPTED = 130
+EXIT_CODES = {"violated": EXIT_VIOLATED, "dead end": EXIT_DEAD_END, "interrupted": EXIT_INTERRUPTED}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -264,14 +265,6 @@ class Result:
     @property
     def exit_code(self) -> int:
         """The exit code: 0 only if the search was exhaustive, passed, and reached all witnesses."""
-        match self.result:
-            case "exhausted":
-                return EXIT_WITNESS if self.missing_witnesses else EXIT_OK
-            case "violated":
-                return EXIT_VIOLATED
-            case "dead end":
-                return EXIT_DEAD_END
-            case "interrupted":
-                return EXIT_INTERRUPTED
-            case _:
-                return EXIT_STOPPED
+        if self.is_exhausted:
+            return EXIT_WITNESS if self.missing_witnesses else EXIT_OK
+        return EXIT_CODES.get(self.result, EXIT_STOPPED)

@@ -17,7 +17,7 @@ import json
 import random
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
@@ -90,14 +90,13 @@ class Validation:
 
     def scope(self) -> Scope:
         """Return what the validation covers: no goals, and only the lines that it has followed."""
-        scope = scope_of_runs(self.model, self.paths[0].properties)
         counts = {"--skip": self.ignored, "unknown to the model": self.skipped}
         more = [
             Omission("behaviour", f"{count:,} line(s) of the log", cause)
             for cause, count in counts.items()
             if count
         ]
-        return replace(scope, omissions=(*scope.omissions, *more))
+        return scope_of_runs(self.model, self.paths[0].properties, more)
 
     def _follow(self, line: Line) -> None:
         candidates = [(path, step) for path in self.paths for step, _ in path.choices()]

@@ -15,10 +15,7 @@ from model_check.runs.stepper import Stepper
 
 
 def replay_steps(
-    model: AnyModel,
-    prop: Property | None,
-    initial: tuple[Any, ...],
-    steps: Iterable[TraceStep],
+    model: AnyModel, prop: Property | None, initial: tuple[Any, ...], steps: Iterable[TraceStep]
 ) -> Stepper:
     """Replay steps. Raise ``CheckerFault`` if an outcome differs from the original."""
     walk = Stepper(model, initial, [prop] if prop else [])

@@ -75,12 +75,7 @@ def _any_steps(path: Stepper, rng: random.Random) -> list[TraceStep]:
 
 @watchdog()
 def simulate(
-    model: AnyModel,
-    *,
-    runs: int,
-    depth: int,
-    seed: int,
-    only: Iterable[str] = (),
+    model: AnyModel, *, runs: int, depth: int, seed: int, only: Iterable[str] = ()
 ) -> Simulation:
     """Take ``runs`` random walks of up to ``depth`` steps; stop at the first violation."""
     named = set(only)

@@ -24,7 +24,7 @@ from model_check.core.properties import (
     Property,
 )
 from model_check.core.values import Content, among
-from model_check.model import AnyModel, Goal
+from model_check.model import AnyModel, Goal, Omission
 from model_check.reporting.scope import NEEDS_A_SEARCH, Scope
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep, Violation
@@ -234,11 +234,13 @@ def properties_to_check(model: AnyModel, only: Collection[str] = ()) -> list[Pro
     return [NO_EXCEPTION, *properties, *[NO_DEADLOCK] * (checks_deadlock(model) and not only)]
 
 
-def scope_of_runs(model: AnyModel, checked: Sequence[Property]) -> Scope:
+def scope_of_runs(
+    model: AnyModel, checked: Sequence[Property], more: Sequence[Omission] = ()
+) -> Scope:
     """Return what single runs cover that check these properties. No run can decide a goal."""
     return Scope.of(
         [*properties_to_check(model), *model.goals()],
         {prop.name for prop in checked},
         lambda one: NEEDS_A_SEARCH if isinstance(one, Goal) else "--property",
-        model.left_unchecked(),
+        [*model.left_unchecked(), *more],
     )

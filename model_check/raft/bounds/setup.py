@@ -102,9 +102,6 @@ class ClientBounds:
         counts = (("clients", self.clients), ("reads", self.reads), ("commands", self.commands))
         return ", ".join(f"{name} {count}" for name, count in counts if count)
 
-    def has(self, feature: str) -> bool:
-        return bool({"reads": self.reads, "sessions": self.commands}.get(feature))
-
     def sentences(self) -> tuple[str, ...]:
         found = []
         if self.reads:
@@ -247,7 +244,9 @@ class Setup:
 
     def has_feature_of(self, prop: SpecProperty) -> bool:
         """Return whether the feature that a property needs, if any, is enabled."""
-        return not prop.feature or (self.clients is not None and self.clients.has(prop.feature))
+        clients = self.clients or ClientBounds()
+        requests = {"reads": clients.reads, "sessions": clients.commands}
+        return not prop.feature or bool(requests.get(prop.feature))
 
     def reaches(self, prop: SpecProperty) -> bool | None:
         """Return whether the bounds can reach a witness; ``None`` if its features are disabled."""

@@ -9,13 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from types import ModuleType
 from typing import cast
 
 import spec.driver.clients
 from model_check.model import Outcome
-from model_check.raft.bounds.setup import ClientBounds, Setup
-from model_check.raft.model.servers import Part, Responses, Rules, Servers
+from model_check.raft.model.servers import Part, Responses, Servers
 from spec.driver.clients import (
     Acknowledged,
     Answered,
@@ -58,14 +56,12 @@ Facts = Fact | ClientFact
 class Clients(Part[Client]):
     """Clients that send requests to the servers, within the bounds."""
 
-    def __init__(
-        self, bounds: ClientBounds, servers: Sequence[int], rules: ModuleType = spec.driver.clients
-    ) -> None:
-        """Assign the clients the IDs after the servers. ``rules`` may be a mutant's copy."""
-        self.rules = rules
-        self.bounds = bounds
-        self.servers = servers
-        self.processes = tuple(len(servers) + i for i in range(1, bounds.clients + 1))
+    def __init__(self, servers: Servers) -> None:
+        """Create the clients of ``servers``, with the same rules, which may be a mutant's."""
+        self.rules = servers.rules.clients
+        self.bounds = servers.clients
+        self.servers = servers.processes
+        self.processes = servers.client_ids
 
     def initial_state(self, process: int) -> Client:
         """Return a client that knows of no entry."""
@@ -107,8 +103,6 @@ class Clients(Part[Client]):
             case Acknowledged() if is_awaited(state, message):
                 # Read at once: waiting first is equivalent to receiving the message later.
                 return self.act(process, after, BeginRead())
-            case _:
-                pass
         if self._has_begun_all(state):
             after = state  # no later request could depend on the response
         after = self._drop_unused(after)
@@ -155,14 +149,6 @@ class Clients(Part[Client]):
 class ServersOfClients(Servers):
     """Servers whose drivers respond to clients."""
 
-    def __init__(
-        self, setup: Setup, rules: Rules, clients: ClientBounds, *, early_timeouts: bool = False
-    ) -> None:
-        """Create the servers of ``setup``, for clients within these bounds."""
-        super().__init__(setup, rules, early_timeouts=early_timeouts)
-        self.clients = clients
-        self._observers = [setup.servers + i for i in range(1, clients.clients + 1)]
-
     def actions(self, process: int, state: Server) -> Sequence[Event]:
         """Offer the server's actions, without its own commands if clients send them."""
         offered = super().actions(process, state)
@@ -192,7 +178,7 @@ class ServersOfClients(Servers):
                 client_facts = self.rules.clients.effects_of(before, after)
             else:
                 notification = Acknowledged(index=after.commit_index)
-                replies += [(client, notification) for client in self._observers]
+                replies += [(client, notification) for client in self.client_ids]
         return tuple(replies), client_facts
 
     def deliver(

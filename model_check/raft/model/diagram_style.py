@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from model_check.model import Cell, Look
+from spec._util.persistent_sequence import in_common
 from spec.events import ChangeMembership, ClientRequest, Restart, TakeSnapshot
 from spec.extensions.check_quorum import hears_leader
 from spec.log import base_index, is_up_to_date, last_index, last_term, term_at
@@ -87,8 +88,7 @@ def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
     old, new = tuple(before.log.entries), tuple(after.log.entries)
     if after.log.snapshot != before.log.snapshot:
         return [f"has a snapshot up to {base_index(after.log)}"]
-    kept = next((i for i, (a, b) in enumerate(zip(old, new, strict=False)) if a != b), None)
-    kept = min(len(old), len(new)) if kept is None else kept
+    kept = in_common(old, new)
     lines = []
     if kept < len(old):
         lines.append(f"removes {show(old[kept:])}")

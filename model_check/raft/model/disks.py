@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from types import ModuleType
 from typing import Any
 
 from model_check.model import Outcome
@@ -32,11 +31,11 @@ Result = Outcome[ServerOnDisk, Any, Any]
 class ServersOnDisks(Part[ServerOnDisk]):
     """The servers of a cluster, each with its disk."""
 
-    def __init__(self, servers: Servers, bounds: ParallelWrite, rules: ModuleType) -> None:
-        """Give ``servers`` disks that follow ``rules``, within ``bounds``."""
+    def __init__(self, servers: Servers, bounds: ParallelWrite) -> None:
+        """Give ``servers`` disks, within ``bounds``."""
         self.servers = servers
         self.bounds = bounds
-        self.rules = rules
+        self.rules = servers.rules.disk
 
     def initial_state(self, process: int) -> ServerOnDisk:
         server = self.servers.initial_state(process)

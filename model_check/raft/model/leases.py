@@ -86,8 +86,6 @@ class ServersWithClocks(Part[Server]):
             case Receive(message=AppendEntries(term=term, round=heard)) if heard:
                 if any(isinstance(effect, HeardFromLeader) for effect in effects):
                     since = max(since or TimeHasPassed(term, heard), TimeHasPassed(term, heard))
-            case _:
-                pass
         sends = outcome.sends
         if passed := _expiry_message(before, event, after):
             others = (p for p in self.servers.processes if p != process)
@@ -138,8 +136,6 @@ def _expiry_message(before: Server, event: Event, after: Server) -> TimeHasPasse
             after.current_term == before.current_term and event != LeaseTimeout()
         ):
             last = _last_expired_round(reads)
-        case _:
-            pass
     is_new = last > _last_expired_round(before.role.reads)
     return TimeHasPassed(before.current_term, last) if is_new else None
 

@@ -15,7 +15,7 @@ import spec.driver.clients
 import spec.driver.disk
 import spec.raft
 from model_check.model import Outcome
-from model_check.raft.bounds.setup import Membership, Setup, Snapshots
+from model_check.raft.bounds.setup import ClientBounds, Membership, Setup, Snapshots
 from spec._util.fast_replace import maker, replace
 from spec.driver.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
@@ -116,6 +116,8 @@ class Servers(Part[Server]):
         self.processes = tuple(range(1, setup.servers + 1))
         self.options = setup.options
         self.membership = setup.membership
+        self.clients = setup.clients or ClientBounds(clients=0)
+        self.client_ids = tuple(setup.servers + i for i in range(1, self.clients.clients + 1))
         self.early_timeouts = early_timeouts
         self._options_when_full = replace(self.options, no_op=False)
 

@@ -31,11 +31,9 @@ class RunChecker:
 
     def __init__(self, servers: Mapping[ServerId, Server], verified: int = 0) -> None:
         """Start from the first recorded states, and skip the first ``verified`` steps."""
-        self._steps, self._states, self._dedup = (
-            StepChecker(),
-            StateChecker(servers),
-            StepDedup(servers),
-        )
+        self._steps = StepChecker()
+        self._states = StateChecker(servers)
+        self._dedup = StepDedup(servers)
         self._verified = verified
 
     def violations(self, taken: ReplayedStep) -> list[Violation]:

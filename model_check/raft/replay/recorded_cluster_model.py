@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from model_check.model import Omission, Outcome, Property
 from model_check.raft.bounds.setup import Setup
@@ -94,15 +95,10 @@ class RecordedCluster(Notation):
     def name_of(self, process: int) -> str:
         return name_of(process)
 
-
-def trace_step(model: RecordedCluster, before: Server, event: Event) -> TraceStep:
-    """Convert a server's step to a ``TraceStep``."""
-    received = isinstance(event, Receive)
-    return TraceStep(
-        process=before.server_id,
-        action=None if received else event,
-        source=event.source if isinstance(event, Receive) else None,
-        message=event.message if isinstance(event, Receive) else None,
-        before=before,
-        outcome=model.act(before.server_id, before, event),
-    )
+    def trace_step(self, before: Server, event: Event) -> TraceStep:
+        """Convert a server's step to a ``TraceStep``."""
+        outcome = self.act(before.server_id, before, event)
+        taken = TraceStep(process=before.server_id, before=before, outcome=outcome)
+        if isinstance(event, Receive):
+            return replace(taken, source=event.source, message=event.message)
+        return replace(taken, action=event)

@@ -25,11 +25,7 @@ from model_check.raft.replay.record_files import (
     name_of,
     since_upgrade,
 )
-from model_check.raft.replay.recorded_cluster_model import (
-    ALL_PROPERTIES,
-    RecordedCluster,
-    trace_step,
-)
+from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep, Violation
 from model_check.runs.stepper import Stepper, scope_of_runs
@@ -151,12 +147,11 @@ def _replay(
 
 def _scope(cluster: Cluster) -> Scope:
     """Return what a replay of these records covers."""
-    scope = scope_of_runs(RecordedCluster(cluster.name, cluster.servers), ALL_PROPERTIES)
     lost = [
         Omission("behaviour", f"the last steps of {name_of(server)}", "its record ends early")
         for server in sorted(cluster.gone)
     ]
-    return replace(scope, omissions=(*scope.omissions, *lost))
+    return scope_of_runs(RecordedCluster(cluster.name, cluster.servers), ALL_PROPERTIES, lost)
 
 
 def _is_about(violation: Violation, gone: Set[ServerId]) -> bool:
@@ -225,7 +220,7 @@ class Window:
         """Return the last steps as a checked run of a model, with committed entries compacted."""
         servers = shortened(self._before)
         path = Stepper(model := RecordedCluster(self._name, servers))
-        steps = [trace_step(model, step.before, step.event) for step in self._steps]
+        steps = [model.trace_step(step.before, step.event) for step in self._steps]
         for source, target, message in _initially_in_flight(steps):
             path.network.send(source, [(target, message)])
         for step in steps:

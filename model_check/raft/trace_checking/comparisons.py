@@ -108,11 +108,8 @@ class History:
 
     def _resumes(self, transition: Transition) -> bool:
         """Return whether a node leads its term again with the log that it had, as in openraft."""
-        node, before, after = (
-            transition.after.node,
-            transition.before.server,
-            transition.after.server,
-        )
+        node = transition.after.node
+        before, after = transition.before.server, transition.after.server
         if after.current_term != before.current_term:
             self._led.pop(node, None)
         elif isinstance(before.role, Leader):
