@@ -14,7 +14,7 @@ CITATION = re.compile(
     r"(?<![\w/(-])((?:docs|examples|tests|benchmarks)/[\w/.-]*[\w/]|[\w-]+\.md\b)"
     r"(\W+in\sthe\ssource\srepository)?"
 )
-"""A file that is not installed. A Markdown link, in the text of a generated page, does not count."""
+"""A file that is not installed. A Markdown link in a generated page does not count."""
 READ_WITH_HELP = {"model_check/__init__.py", "checked_raft/__init__.py"}
 
 
