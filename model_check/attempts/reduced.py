@@ -19,10 +19,7 @@ from model_check.core.state_space import StateSpace
 from model_check.core.transitions import Transitions
 from model_check.liveness.goals import GoalChecker
 from model_check.model import AnyModel, Eventually
-from model_check.reporting.limits import (
-    STOP_ERRORS,
-    ending,
-)
+from model_check.reporting.limits import STOP_ERRORS, ending
 from model_check.reporting.result import DeadEnd, Possible, Result
 from model_check.reporting.trace import Trace
 from model_check.runs.trace_reconstruction import trace_to

@@ -22,10 +22,7 @@ from model_check.attempts.verdict import merge_goals
 from model_check.core.properties import NO_EXCEPTION
 from model_check.core.reductions import FROZEN_FORMS, NONE, WITHOUT_HINTS, Reductions
 from model_check.model import AnyModel, Eventually
-from model_check.reporting.limits import (
-    STOP_ERRORS,
-    ending,
-)
+from model_check.reporting.limits import STOP_ERRORS, ending
 from model_check.reporting.result import Refuted, Result
 
 if TYPE_CHECKING:

@@ -11,11 +11,7 @@ from model_check.attempts.verdict import Verdict
 from model_check.channels.reduction_eligibility import has_constraint
 from model_check.core.reductions import NONE
 from model_check.model import AnyModel, Goal
-from model_check.reporting.limits import (
-    STOP_ERRORS,
-    Monitor,
-    Progress,
-)
+from model_check.reporting.limits import STOP_ERRORS, Monitor, Progress
 from model_check.reporting.result import DeadEnd, Possible, Result
 from model_check.soundness.purity import reject_mutated_values
 

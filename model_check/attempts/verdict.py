@@ -9,10 +9,7 @@ from model_check.core.reductions import Reductions
 from model_check.core.search_loop import Statistics
 from model_check.liveness.goal_progress import nearest
 from model_check.model import AnyModel
-from model_check.reporting.limits import (
-    Monitor,
-    ending,
-)
+from model_check.reporting.limits import Monitor, ending
 from model_check.reporting.memory import peak_memory_bytes
 from model_check.reporting.result import DeadEnd, Possible, Refuted, Result
 from model_check.reporting.trace import Trace
