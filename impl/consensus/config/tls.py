@@ -200,11 +200,6 @@ def _context(protocol: int, files: Files) -> ssl.SSLContext:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.check_hostname = False  # ``names_member`` checks the member's URI instead
     context.verify_mode = ssl.CERT_NONE if files.cacert is None else ssl.CERT_REQUIRED
-    _load(context, files)
-    return context
-
-
-def _load(context: ssl.SSLContext, files: Files) -> None:
     check_size(files.cert, "certificate")
     check_size(files.key, "key")
     try:
@@ -215,7 +210,7 @@ def _load(context: ssl.SSLContext, files: Files) -> None:
             f"certificate {files.cert} and key {files.key} cannot be used: {reason}"
         ) from None
     if files.cacert is None:
-        return
+        return context
     if b"BEGIN X509 CRL" in read_bytes(files.cacert, "CA file"):
         context.verify_flags |= ssl.VerifyFlags.VERIFY_CRL_CHECK_LEAF
     try:
@@ -223,6 +218,7 @@ def _load(context: ssl.SSLContext, files: Files) -> None:
     except OSError as error:
         reason = why_not_loaded(error, files.cacert)
         raise ConfigError(f"CA file {files.cacert} cannot be used: {reason}") from None
+    return context
 
 
 def for_members(settings: Settings) -> Contexts | None:

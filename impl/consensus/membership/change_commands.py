@@ -7,7 +7,6 @@ cluster would stop; this module refuses such a change, and names the members tha
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -26,8 +25,6 @@ from spec.quorum import is_majority
 from spec.recovery.identity import member_numbers, member_of
 from spec.recovery.replacement import Change, can_commit, members_after
 from spec.state import Configuration, Leader, ServerId
-
-log = logging.getLogger("impl.admin.changes")
 
 POLL_S = 0.01
 ELECTION_S = 2.0
@@ -72,10 +69,7 @@ class MembershipChanges:
 
     def __post_init__(self) -> None:
         self.node, self.network = self.member.node, self.member.peers
-
-    @property
-    def _reconciler(self) -> Reconciler:
-        return self.member.reconciler
+        self._reconciler = self.member.reconciler
 
     async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
         """Execute ADD, LEARN, PROMOTE, REMOVE or REPLACE. Raises ``Refusal`` or ``ConfigError``."""
@@ -153,7 +147,7 @@ class MembershipChanges:
         if not dry_run:
             place = MemberAddresses(new[1], learner=True)
             require_done(await self.propose(address_command(new[0], place)))
-            self.member.reconciler.tick()
+            self._reconciler.tick()
         return {"learner": new[0], "done": not dry_run}
 
     async def _change(self, request: _Request, dry_run: bool) -> dict[str, Any]:

@@ -63,7 +63,14 @@ class IdentityStore:
         self._compacted = msgspec.json.decode(content or b"{}", type=_Compacted).compacted
         self._identity_writes = 0
         """How many writes of the identity's file are pending."""
-        self.identity = _load_identity(storage, content, member, random, has_entries=has_entries)
+        if content is None:
+            identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
+            store_identity(storage, identity)
+        else:
+            identity = msgspec.json.decode(content, type=Identity)
+        if has_entries and identity.server_id is None:  # the directory is from an earlier release
+            identity = replace(identity, server_id=member)
+        self.identity = identity
         """The identity that is durable."""
         self.error = ""
         """Why the last identity could not be written."""
@@ -165,28 +172,6 @@ def _outline(marks: _Marks) -> object:
     peers = [mark.incarnation for mark in evidence.witnessed]
     commands = evidence.declared_lost, evidence.awaited, evidence.rollbacks
     return marks.missed_by, peers, commands, evidence.members, evidence.openings
-
-
-def _load_identity(
-    storage: SqliteStorage,
-    content: bytes | None,
-    member: ServerId,
-    random: Random,
-    *,
-    has_entries: bool,
-) -> Identity:
-    """Decode the data directory's identity, or create one.
-
-    A directory with entries but no server ID is from an earlier release: it gets its member number.
-    """
-    if content is None:
-        identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
-        store_identity(storage, identity)
-    else:
-        identity = msgspec.json.decode(content, type=Identity)
-    if has_entries and identity.server_id is None:
-        return replace(identity, server_id=member)
-    return identity
 
 
 def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:

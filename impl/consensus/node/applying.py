@@ -44,7 +44,6 @@ class Applier:
     reads: Reads
     ticks: Ticks
     grace: ApplyGracePeriod
-    schedule_turn: Callable[[], None]
     on_applied: Callable[[Index, Sequence[Result]], None]
     on_failure: Callable[[str], None]
 
@@ -93,7 +92,7 @@ class Applier:
         if backlog_of(self.machine) and self.index == last_index(self.core.server.log):
             self.ticks.append_if_due()
         if self._has_work():  # one run is bounded, so that messages are handled in between
-            self.schedule_turn()
+            self.core.schedule_turn()
 
     def _has_work(self) -> bool:
         """Return whether there is an entry to apply or a read to answer."""
@@ -189,6 +188,6 @@ class Applier:
             self.is_restoring = False
             self.time.not_before(machine_time_ms(self.machine))
             self.index = covered
-            self.schedule_turn()
+            self.core.schedule_turn()
 
         self.compaction.restore(snapshot.data, restored)

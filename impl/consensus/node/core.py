@@ -37,7 +37,8 @@ class RaftCore:
         self._options = options
         self._observe = observe
         self._execute = execute
-        self._schedule_turn = schedule_turn
+        self.schedule_turn = schedule_turn
+        """Asks the node to write, send and apply what is due, in the loop's next iteration."""
 
     def handle(self, event: Event) -> Effects:
         """Pass an event to Raft and execute its effects, unless the node is stopped or fenced."""
@@ -70,5 +71,5 @@ class RaftCore:
             self._observe(before, event, server, effects)
         for effect in effects:
             self._execute(effect)
-        self._schedule_turn()
+        self.schedule_turn()
         return effects

@@ -52,7 +52,6 @@ from spec.events import (
     ClientRequestRefused,
     CommittedUpTo,
     Effect,
-    Effects,
     HeardFromLeader,
     MembershipChangeAccepted,
     MembershipChangeRefused,
@@ -148,7 +147,6 @@ class Node:
             self.deadlines,
             limits,
             self.write_pacer,
-            self._schedule_turn,
             self._probes.committed,
         )
         self._forwarding = Forwarding(
@@ -194,7 +192,6 @@ class Node:
             reads=self._reads,
             ticks=self._ticks,
             grace=self._grace,
-            schedule_turn=self._schedule_turn,
             on_applied=self._forwarding.on_applied,
             on_failure=self._fail,
         )
@@ -209,7 +206,6 @@ class Node:
             forwarding=self._forwarding,
             applying=self._applying,
             compaction=self._compaction,
-            schedule_turn=self._schedule_turn,
             version=version,
         )
         self._receiver = Receiver(
@@ -223,7 +219,6 @@ class Node:
             persistence=self._persistence,
             compaction=self._compaction,
             fetching=self._fetching,
-            schedule_turn=self._schedule_turn,
         )
         self._succession = Succession(
             core=core,
@@ -231,7 +226,6 @@ class Node:
             clock=clock,
             persistence=self._persistence,
             compaction=self._compaction,
-            log=log,
         )
         self.timers = Timers(
             core=core,
@@ -241,8 +235,6 @@ class Node:
             timing=timing,
             replication=self._replication,
             applying=self._applying,
-            grace=self._grace,
-            schedule_turn=self._schedule_turn,
             after_heartbeat=self._do_periodic_work,
             after_retry=self._fail_overdue,  # heartbeats may be far apart
         )
@@ -444,7 +436,9 @@ class Node:
         """Start a leadership transfer; return why it was rejected, or the empty string."""
         if self._core.fence is not None:
             return self.explain().reason
-        return self._core.stopped or _refusal(self.handle(TransferLeadership(to=to)))
+        effects = self.handle(TransferLeadership(to=to))
+        reasons = (effect.reason for effect in effects if isinstance(effect, TransferRefused))
+        return self._core.stopped or next(reasons, "")
 
     def compact(self, *, is_damaged: bool = False) -> None:
         """Replace the applied entries with a snapshot, as soon as possible."""
@@ -625,11 +619,3 @@ class Node:
             # The turn has started the next write, and may have left applying until its end. A
             # follower that always has a write running would then never apply anything.
             self._applying.run_soon(is_writing=True)
-
-
-def _refusal(effects: Effects) -> str:
-    """Return why a leadership transfer was rejected, or the empty string."""
-    for effect in effects:
-        if isinstance(effect, TransferRefused):
-            return effect.reason
-    return ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import assert_never
 
@@ -49,7 +48,6 @@ class Receiver:
     persistence: Persistence
     compaction: Compaction
     fetching: SnapshotFetcher
-    schedule_turn: Callable[[], None]
 
     def __post_init__(self) -> None:
         self._terms: dict[ServerId, Term] = {}
@@ -83,7 +81,7 @@ class Receiver:
                 self.time.on_answer(source, message)
                 # Ticks, writes and reads may all have waited for the time to be confirmed.
                 self.ticks.append_if_due()
-                self.schedule_turn()
+                self.core.schedule_turn()
             case Forward():
                 self._on_forward(source, message)
             case ForwardDone() | ForwardFailed():

@@ -329,19 +329,15 @@ class _Watermark:
         if os.fstat(self._file).st_size != 3 * _SLOT:
             raise StorageDamaged(f"{path} is damaged: it has the wrong size for a watermark file")
 
-    @staticmethod
-    def _header(identity: bytes) -> bytes:
-        first_line = b"%b %d\n" % (_WATERMARK, FORMAT)
-        header = first_line + len(identity).to_bytes(2, "big") + _digest(identity) + identity
-        assert len(header) <= _SLOT, "the name of a cluster is short"
-        return header.ljust(_SLOT, b"\0")
-
     @classmethod
     def create(cls, path: Path, identity: bytes, chain: bytes) -> None:
         """Create the watermark file, which records the last acknowledged batch of a journal."""
+        first_line = b"%b %d\n" % (_WATERMARK, FORMAT)
+        header = first_line + len(identity).to_bytes(2, "big") + _digest(identity) + identity
+        assert len(header) <= _SLOT, "the name of a cluster is short"
         slot = cls._slot(identity, 0, chain).ljust(_SLOT, b"\0")
         with open(path, "xb") as file:
-            file.write(cls._header(identity) + slot + slot)
+            file.write(header.ljust(_SLOT, b"\0") + slot + slot)
             file.flush()
             sync(file.fileno())
 

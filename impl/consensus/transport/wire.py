@@ -269,7 +269,8 @@ def codec(kind: Any) -> Codec:
     if origin is tuple and arguments[1:] == (...,):
         return _of_items(arguments[0], tuple)
     if origin is tuple:
-        return _of_parts(arguments)
+        parts = {f"value[{i}]": codec(each) for i, each in enumerate(arguments)}
+        return _of_tuple(parts, lambda *values: values)
     if origin is frozenset:
         return _of_items(arguments[0], frozenset)
     raise TypeError(f"the type {kind!r} has no wire form, so a message to a peer cannot contain it")
@@ -292,15 +293,6 @@ def _of_dataclass(kind: Any) -> Codec:
         assert dump is not None
         return replace(whole, dump=lambda v: dump(v)[: len(parts) - (not getattr(v, later.name))])
     return whole
-
-
-def _of_parts(kinds: tuple[Any, ...]) -> Codec:
-    """Derive the codec of a fixed-length tuple from the types of its elements."""
-    return _of_tuple({f"value[{i}]": codec(kind) for i, kind in enumerate(kinds)}, _tuple)
-
-
-def _tuple(*values: Any) -> tuple[Any, ...]:
-    return values
 
 
 def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:

@@ -19,6 +19,8 @@ from spec.membership import peers
 from spec.recovery.identity import member_of
 from spec.state import ServerId
 
+log = logging.getLogger("impl.node.node")
+
 TRANSFER_RETRY_S = 1.0
 """The interval between attempts to transfer leadership, since each attempt blocks writes."""
 
@@ -32,7 +34,6 @@ class Succession:
     clock: LoopClock
     persistence: Persistence
     compaction: Compaction
-    log: logging.Logger
 
     def __post_init__(self) -> None:
         self._attempts: Counter[ServerId] = Counter()
@@ -56,7 +57,7 @@ class Succession:
         ):
             self._attempts[successor] += 1
             self._next_transfer_at = self.clock.now() + TRANSFER_RETRY_S
-            self.log.warning("%s: transferring leadership to n%d", reason, member_of(successor))
+            log.warning("%s: transferring leadership to n%d", reason, member_of(successor))
             self.core.handle(TransferLeadership(to=successor))
 
     def transfer_if_disk_unhealthy(self, timeout_s: float) -> None:

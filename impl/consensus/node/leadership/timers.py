@@ -12,7 +12,6 @@ from impl.consensus.node.applying import Applier
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.flow_control import FlowControl
 from impl.consensus.node.io_interfaces import Network
-from impl.consensus.node.leadership.apply_grace_period import ApplyGracePeriod
 from spec.events import ElectionTimeout, HeartbeatTimeout, RetryTimeout
 
 
@@ -27,8 +26,6 @@ class Timers:
     timing: Timing
     replication: FlowControl
     applying: Applier
-    grace: ApplyGracePeriod
-    schedule_turn: Callable[[], None]
     after_heartbeat: Callable[[], None]
     after_retry: Callable[[], None]
 
@@ -58,7 +55,7 @@ class Timers:
             return 0.0
         if self.network.failures().get(self.core.leader_id, SILENT) != SILENT:
             return 0.0  # a busy leader is silent, but keeps its connection; this one has failed
-        return self.grace.left_s(self.core.server, self.applying.index)
+        return self.applying.grace.left_s(self.core.server, self.applying.index)
 
     def _extend_timeout(self) -> float:
         """Return the grace period for an election timeout that has elapsed."""
@@ -91,7 +88,7 @@ class Timers:
         now = self.clock.now()
         if self.core.leads and (now < self._counts_from or self._grace_s()):
             self.replication.is_heartbeat = True
-            self.schedule_turn()
+            self.core.schedule_turn()
         else:
             self._counts_from = now + self.timing.missed_after_s
             self.core.handle(HeartbeatTimeout())

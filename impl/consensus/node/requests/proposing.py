@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from math import inf
@@ -46,11 +46,10 @@ class Proposer:
     forwarding: Forwarding
     applying: Applier
     compaction: Compaction
-    schedule_turn: Callable[[], None]
     version: int
 
     def __post_init__(self) -> None:
-        self.preparation = Preparation(self.writes, self.schedule_turn)
+        self.preparation = Preparation(self.writes, self.core.schedule_turn)
         self._announced = Term(0)
         """The last term that this node announced to its leader, as it must before forwarding."""
         self._proposed_in = Term(0)

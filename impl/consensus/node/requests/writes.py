@@ -60,7 +60,6 @@ class Writes:
     deadlines: Deadlines
     limits: Limits
     pacer: Pacer
-    schedule_turn: Callable[[], None]
     committed: Callable[[float], None]
 
     def __post_init__(self) -> None:
@@ -83,7 +82,7 @@ class Writes:
         self.queue.append(write)
         self.queued_bytes += write.size
         if self.is_due():
-            self.schedule_turn()
+            self.core.schedule_turn()
 
     def add_as_leader(
         self, commands: Sequence[bytes], answer: Answer, source: ServerId | None = None
@@ -158,7 +157,7 @@ class Writes:
         """Undo a ``take``."""
         self.queue.extendleft(reversed(writes))
         self.queued_bytes += sum([write.size for write in writes])
-        self.schedule_turn()
+        self.core.schedule_turn()
 
     def retry(self, writes: Sequence[PendingWrite], reason: NotDone) -> None:
         """Queue writes again that were sent, and certainly not executed.
@@ -171,7 +170,7 @@ class Writes:
             else:
                 insort(self.queue, write, key=lambda queued: queued.deadline)
                 self.queued_bytes += write.size
-                self.schedule_turn()
+                self.core.schedule_turn()
 
     # --- Answers ------------------------------------------------------------------------------
 

@@ -159,15 +159,13 @@ class SnapshotFetcher:
                 self.finish(fetch.receiver, lambda is_intact: self._on_finished(fetch, is_intact))
             return
         while len(fetch.in_flight) < fetch.window:
-            last = (
-                fetch.in_flight[-1][0] + fetch.piece_bytes
-                if fetch.in_flight
-                else fetch.receiver.offset
-            )
-            if last >= fetch.size:
+            offset = fetch.receiver.offset
+            if fetch.in_flight:
+                offset = fetch.in_flight[-1][0] + fetch.piece_bytes
+            if offset >= fetch.size:
                 return
-            fetch.in_flight.append((last, self.clock.now()))
-            self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=last))
+            fetch.in_flight.append((offset, self.clock.now()))
+            self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=offset))
 
     def _retry(self, fetch: Fetch) -> None:
         """Repeat the requests after a timeout, with a window of one piece."""
