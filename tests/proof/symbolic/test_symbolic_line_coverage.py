@@ -11,7 +11,7 @@ import pytest
 import z3
 
 from model_check.raft.proof.logic import subterms
-from model_check.raft.proof.symbolic.concretize import evaluating_in, executed, values
+from model_check.raft.proof.symbolic.concretize import executed, values
 from model_check.raft.proof.symbolic.coverage.covered_events import ALL, functions_of
 from model_check.raft.proof.symbolic.execution.values import ME, new, old, size
 from model_check.raft.proof.symbolic.inputs.server import IN_FORCE, TARGET, S
@@ -83,7 +83,7 @@ def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[L
         )
         if real is None:
             continue
-        with evaluating_in(real):
+        with real:
             before, happened = map(real.real, ended.path.notes["given"])
             predicted = [real.real(effect) for effect in ended.result.effects]
         with executed(lines := []):
@@ -95,7 +95,7 @@ def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[L
             continue
         is_whole = set(map(type, predicted)) == set(map(type, effects))
         if is_whole and not skips_a_rule(ended):
-            with evaluating_in(real):
+            with real:
                 assert real.real(ended.result.after) == after
         found |= {(line.file, line.number) for line in lines} & missing
     return found

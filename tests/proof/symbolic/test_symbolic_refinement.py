@@ -13,7 +13,7 @@ from model_check.cli.command_line import main
 from model_check.raft.mutants import Mutant, Patch, find
 from model_check.raft.proof.protocol import actions
 from model_check.raft.proof.symbolic import prove_refinement
-from model_check.raft.proof.symbolic.concretize import evaluating_in, values
+from model_check.raft.proof.symbolic.concretize import values
 from model_check.raft.proof.symbolic.coverage.covered_events import (
     events_touched_by,
     must_be_refused,
@@ -170,7 +170,7 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
         random.Random(len(pending)).shuffle(pending)
         if WITHOUT_VALUES & set(ended.path.names) or (found := values(ended)) is None:
             continue
-        with evaluating_in(found):
+        with found:
             before, happened = map(found.real, ended.path.notes["given"])
             predicted = [found.real(effect) for effect in ended.result.effects]
         after, effects = proof.real_step(proof.options, before, happened)
@@ -178,7 +178,7 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
         assert all(effect in rest for effect in predicted)
         same += 1
         if set(map(type, predicted)) == set(map(type, effects)) and not skips_a_rule(ended):
-            with evaluating_in(found):
+            with found:
                 assert found.real(ended.result.after) == after
     assert same >= 3
 

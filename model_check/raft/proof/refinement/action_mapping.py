@@ -163,8 +163,6 @@ def _message_actions(
                 yield compaction.install_and_keep_log, (n, request)
             else:
                 yield compaction.install_and_discard_log, (n, request)
-        case _:
-            pass
 
 
 def _append_actions(

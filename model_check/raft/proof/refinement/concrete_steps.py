@@ -75,13 +75,6 @@ class Request:
 PLAIN = ("current_term", "has_voted", "last_index", "commit_index", "is_candidate", "is_leader")
 
 
-@dataclass(frozen=True, slots=True)
-class Deferred:
-    """An argument that depends on the state in which its action is taken."""
-
-    function: Callable[[Any], Any]
-
-
 Wrap: TypeAlias = Callable[[Carrier], Request]
 
 
@@ -258,7 +251,7 @@ def _append(
         return abstraction.value(server, last, entry, index, history)
 
     is_next = isinstance(entry.payload, Configuration)
-    return joint.append_configuration if is_next else joint.append_command, (n, Deferred(value))
+    return joint.append_configuration if is_next else joint.append_command, (n, value)
 
 
 def sending(state: State, n: ServerId, effects: Effects) -> Iterator[Call]:
@@ -293,9 +286,8 @@ def sent_by(state: State, n: ServerId, message: Carrier) -> Request:
 def run(state: State, calls: Iterable[Call]) -> State:
     """Return the state after the actions; raise ``NotRefined`` at the first false guard."""
     for action, arguments in calls:
-        effect = action(
-            state, *(a.function(state) if isinstance(a, Deferred) else a for a in arguments)
-        )
+        # An argument that depends on the state is given as a function of it.
+        effect = action(state, *(each(state) if callable(each) else each for each in arguments))
         for name, guard in effect.guards.items():
             if guard is not True:
                 raise NotRefined(f"{action.__name__}: the guard {name!r} is false")
@@ -358,14 +350,10 @@ def same_snapshot(state: State, before: Server, event: Event, after: Server) -> 
             is_valid = is_valid or taken
         case Receive(message=InstallSnapshot(snapshot=sent)):
             is_valid = is_valid or snapshot == sent
-        case _:
-            pass
     last = snapshot.last_included_index
     governing = state.configuration_of(lambda i: state.entry_value(n, i), last)
-    is_valid = is_valid and bool(
-        members(governing)
-    )  # a server that is being added may know of none
-    if not is_valid or snapshot.configuration != governing:
+    # A server that is being added may know of no members.
+    if not is_valid or not members(governing) or snapshot.configuration != governing:
         raise NotRefined("the snapshot does not match the entries that it covers")
 
 
@@ -390,12 +378,10 @@ def covered(state: State, server: Server, effects: Effects) -> None:
                 was_sent = was_sent and read_refinement.has_answered(state, n, answer)
             case AppendEntriesMismatch() as answer:
                 was_sent = read_refinement.has_answered(state, n, answer)
-            case StaleTerm() | ReadIndexRequest():
+            case StaleTerm() | ReadIndexRequest() | PreVote() | PreVoteResponse() | TimeoutNow():
                 was_sent = True
             case ReadIndexResponse():
                 was_sent = isinstance(state, ReadState)  # see same_reads
-            case PreVote() | PreVoteResponse() | TimeoutNow():
-                was_sent = True
             case InstallSnapshot(snapshot=snapshot) as install:
                 is_own = install.leader_id == n and snapshot == server.log.snapshot
                 was_sent = is_own and state.append_sent(sent_by(state, n, install))

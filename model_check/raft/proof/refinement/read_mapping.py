@@ -95,8 +95,6 @@ def answers(effects: Effects) -> list[Answer]:
                 found.append(Answer(Read(read_id=read_id, asked_by=None), index))
             case Send(to=to, message=ReadIndexResponse(read_id=read_id, read_index=index)):
                 found.append(Answer(Read(read_id=read_id, asked_by=to), index))
-            case _:
-                pass
     return found
 
 
@@ -203,7 +201,5 @@ def _passed_on(event: Event, given: list[Answer]) -> None:
     match event:
         case Receive(message=ReadIndexResponse(read_id=read_id, read_index=index)):
             expected = Answer(Read(read_id=read_id, asked_by=None), index)
-        case _:
-            pass
     if any(answer != expected for answer in given):
         raise NotRefined("a read is answered by a server that does not lead")

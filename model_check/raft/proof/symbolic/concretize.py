@@ -27,7 +27,6 @@ from model_check.raft.proof.prover import resource_limit
 from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined
 from model_check.raft.proof.refinement.concrete_steps import check_step
 from model_check.raft.proof.symbolic.execution.executor import (
-    PATHS,
     RULE_ERRORS,
     CompletedPath,
     Path,
@@ -261,16 +260,6 @@ def preferences() -> Iterator[Term]:
     yield z3.And(ROUND == 0, S.last_index(ME) == DURABLE_INDEX)
 
 
-@contextmanager
-def evaluating_in(found: Values) -> Iterator[Values]:
-    """Evaluate symbolic values in this model for the duration of the context."""
-    PATHS.append(found)
-    try:
-        yield found
-    finally:
-        PATHS.pop()
-
-
 # --- Describing a step --------------------------------------------------------------------------
 
 
@@ -294,7 +283,7 @@ def find_example(
     for obligation in obligations if "given" in ended.path.notes else ():
         found = values(ended, z3.Not(obligation.holds))
         if found is not None:
-            with evaluating_in(found):
+            with found:
                 before, event = map(found.real, ended.path.notes["given"])
                 chosen = found.real(options)
             broken = replay_concretely(obligation, before, event, partial(step, chosen))

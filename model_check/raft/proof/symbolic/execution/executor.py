@@ -71,6 +71,13 @@ class Path:
         self.answers: dict[Any, Any] = {} if outer else explorer.answers
         """Cached solver answers by position, shared between runs with the same prefix."""
 
+    def __enter__(self) -> None:
+        """Make this the path on which symbolic values are evaluated."""
+        PATHS.append(self)
+
+    def __exit__(self, *_: object) -> None:
+        PATHS.pop()
+
     def fresh(self, name: str, sort: Any) -> Any:
         """Return a fresh constant, which gets the same name when the path is replayed."""
         self.names[name] += 1
@@ -192,16 +199,15 @@ class Path:
             inner.names = Counter(names)  # all branches must use the same names
             inner.answers = answers
             self.solver.push()
-            PATHS.append(inner)
             try:
-                result = function()
+                with inner:
+                    result = function()
                 found.append((z3.And(inner.facts), result))
             except Infeasible:
                 inner.record_pruning(z3.BoolVal(False))  # the caller must prove it infeasible
             except (*RULE_ERRORS, Unmerged):
                 return None
             finally:
-                PATHS.pop()
                 self.solver.pop()
                 self.names = self.names | inner.names
             pending += inner.pending
@@ -271,14 +277,13 @@ class Explorer:
 
     def _one(self, prefix: Decisions, pending: list[Decisions]) -> CompletedPath:
         now = Path(self, prefix)
-        PATHS.append(now)
         result, error = None, None
         try:
-            result = self.run()
+            with now:
+                result = self.run()
         except (Exception, Infeasible) as raised:  # the caller interprets it
             error = raised
         finally:
-            PATHS.pop()
             pending += now.pending
         return CompletedPath(now, result, error)
 

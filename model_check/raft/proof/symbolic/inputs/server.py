@@ -434,15 +434,12 @@ def round_assumptions(server: Any) -> list[Term]:
         ROUNDS.append(
             z3.ForAll([ANY_ROUND], invariants["no later round has begun"], patterns=[later])
         )
-        answered, member_of_it = (
-            invariants["confirmed_by has only servers that confirmed the round"],
-            member(ANY_SERVER, CONFIRMED_BY),
-        )
-        ROUNDS.append(z3.ForAll([ANY_SERVER], answered, patterns=[member_of_it]))
-        in_it = [member(ANY_SERVER, CONFIRMED_EARLIER)]
-        ROUNDS.append(
-            z3.ForAll([ANY_SERVER], invariants["earlier rounds are consistent"], patterns=in_it)
-        )
+        for name, servers in (
+            ("confirmed_by has only servers that confirmed the round", CONFIRMED_BY),
+            ("earlier rounds are consistent", CONFIRMED_EARLIER),
+        ):
+            inside = member(ANY_SERVER, servers)
+            ROUNDS.append(z3.ForAll([ANY_SERVER], invariants[name], patterns=[inside]))
     return ROUNDS
 
 

@@ -39,8 +39,6 @@ def same_data(step: Step) -> Facts:
             given.append(taken)
         case Receive(message=InstallSnapshot(snapshot=received)):
             given.append(received)
-        case _:
-            pass
     if snapshot is not None:
         origins = [each for each in given if each is not None and each.data is snapshot.data]
         same = [z(each.last_included_index) == z(snapshot.last_included_index) for each in origins]
@@ -82,5 +80,3 @@ def reported(step: Step) -> Facts:
             case Send(message=ReadIndexRequest(read_id=read_id)):
                 arrived = isinstance(event, events.ReadRequest) and event.read_id is read_id
                 yield "a forwarded read has arrived", z3.BoolVal(arrived), "ReadIndexRequest("
-            case _:
-                pass

@@ -132,18 +132,14 @@ def election(lifted: Any) -> SymbolicStep:
 
     is_refused, after, premise = term < voter.current_term, voter, elections.due_votes_are_given
     if is_refused:
-        answer, premise = (
-            symbolic(messages.StaleTerm, "answer."),
-            elections.older_requests_are_rejected,
-        )
+        answer = symbolic(messages.StaleTerm, "answer.")
+        premise = elections.older_requests_are_rejected
     elif campaigns and term == voter.current_term and voter.voted_for is not None:
         return finish(server, "its term is newer", term.term > before.term)
     else:
         vote = messages.RequestVoteResponse if campaigns else messages.PreVoteResponse
-        answer, after = (
-            symbolic(vote, "answer."),
-            replace(voter, current_term=number("voter's term")),
-        )
+        answer = symbolic(vote, "answer.")
+        after = replace(voter, current_term=number("voter's term"))
     arrives = symbolic(events.Receive, source=REQUESTER, message=request)
     step = Step(voter, arrives, after, (events.Send(to=REQUESTER, message=answer),))
     assume_step(lifted, step, REQUESTER, premise)
