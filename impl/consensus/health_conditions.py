@@ -30,18 +30,9 @@ class Kind:
 
 
 KINDS = {
-    "disk-full": Kind(
-        "The node cannot write until space is freed.",
-        ready="no",
-    ),
-    "disk-hangs": Kind(
-        "A write has taken more than 2 s.",
-        ready="no",
-    ),
-    "disk-slow": Kind(
-        "Most writes take longer than `election-timeout-min`.",
-        ready="yes",
-    ),
+    "disk-full": Kind("The node cannot write until space is freed.", ready="no"),
+    "disk-hangs": Kind("A write has taken more than 2 s.", ready="no"),
+    "disk-slow": Kind("Most writes take longer than `election-timeout-min`.", ready="yes"),
     "disk-barred": Kind(
         "The node could not reopen its files: the disk is read-only, their owner or mode has "
         "changed, or it has run out of file descriptors.",
@@ -67,14 +58,8 @@ KINDS = {
         "or hung, or the log is at its limit.",
         ready="no",
     ),
-    "not-voter": Kind(
-        "The node is waiting to be added, or is a learner.",
-        ready="no",
-    ),
-    "stopped": Kind(
-        "The node is shutting down.",
-        ready="no",
-    ),
+    "not-voter": Kind("The node is waiting to be added, or is a learner.", ready="no"),
+    "stopped": Kind("The node is shutting down.", ready="no"),
     "no-cluster": Kind(
         "The node is empty and can neither bootstrap nor join a cluster. The message says why.",
         ready="no",
@@ -95,13 +80,9 @@ KINDS = {
         ready="yes, except the second process",
     ),
     "behind": Kind(
-        "A read has waited more than 2 s: the node is catching up or applying its log.",
-        ready="no",
+        "A read has waited more than 2 s: the node is catching up or applying its log.", ready="no"
     ),
-    "removed": Kind(
-        "The node was removed from the cluster but is still running.",
-        ready="no",
-    ),
+    "removed": Kind("The node was removed from the cluster but is still running.", ready="no"),
     "lost-data": Kind(
         "The data directory is empty, stale or replaced, contradicts a peer's, or was removed or "
         "changed while the node ran. Peers also report a directory that they ignore.",

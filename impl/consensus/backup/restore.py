@@ -27,12 +27,7 @@ from impl.consensus.membership.address_book import MemberAddresses, WithAddresse
 from impl.consensus.membership.identity_files import store_identity
 from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.application_marker import REPLICA, bind_directory, check
-from impl.consensus.storage.files import (
-    StorageError,
-    disk_errors,
-    make_directory,
-    sync_directory,
-)
+from impl.consensus.storage.files import StorageError, disk_errors, make_directory, sync_directory
 from impl.consensus.storage.journal import Owner, read_owner
 from impl.consensus.storage.snapshots import ChunkWriter
 from impl.consensus.storage.storage import SqliteStorage, open_storage

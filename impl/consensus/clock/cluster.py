@@ -27,12 +27,7 @@ from math import inf
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.health_conditions import Problem
-from impl.consensus.transport.wire import (
-    NodeMessage,
-    TimeRequest,
-    TimeResponse,
-    TimeUnsupported,
-)
+from impl.consensus.transport.wire import NodeMessage, TimeRequest, TimeResponse, TimeUnsupported
 from spec.quorum import is_quorum, members
 from spec.state import Configuration, ServerId
 

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from impl.consensus.membership.identity_files import IdentityStore
-from impl.consensus.membership.legacy_handshake import (
-    copy_in,
-    evidence_in,
-    introduction_in,
-)
+from impl.consensus.membership.legacy_handshake import copy_in, evidence_in, introduction_in
 from impl.consensus.node.node import Node
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
@@ -30,10 +26,7 @@ from spec.recovery.fencing import (
     with_summary_of,
     with_witnessed,
 )
-from spec.recovery.identity import (
-    Introduction,
-    exchanges_messages,
-)
+from spec.recovery.identity import Introduction, exchanges_messages
 from spec.state import Server, ServerId, Snapshot
 
 

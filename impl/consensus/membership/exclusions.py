@@ -2,22 +2,10 @@
 
 from __future__ import annotations
 
-from impl.consensus.membership.legacy_handshake import (
-    evidence_in,
-    has_had_data,
-    introduction_in,
-)
+from impl.consensus.membership.legacy_handshake import evidence_in, has_had_data, introduction_in
 from impl.consensus.transport.wire import Offer
-from spec.recovery.fencing import (
-    Cause,
-    Evidence,
-    why_ignored,
-)
-from spec.recovery.identity import (
-    Introduction,
-    exchanges_messages,
-    is_foreign,
-)
+from spec.recovery.fencing import Cause, Evidence, why_ignored
+from spec.recovery.identity import Introduction, exchanges_messages, is_foreign
 from spec.state import ServerId
 
 # Each is a predicate of the sentence "n2 ...".

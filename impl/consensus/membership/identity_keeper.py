@@ -9,10 +9,7 @@ from functools import partial
 from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.invitation import show_cluster
 from impl.consensus.node.node import Node
-from spec.recovery.fencing import (
-    Cause,
-    Fence,
-)
+from spec.recovery.fencing import Cause, Fence
 from spec.recovery.identity import (
     Identity,
     Introduction,

@@ -14,9 +14,7 @@ from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.recovery.divergence import Openings, overwrites_committed
 from spec.recovery.fencing import asks_for_older_log
-from spec.recovery.identity import (
-    member_of,
-)
+from spec.recovery.identity import member_of
 from spec.recovery.replacement import response_for_lost_partner
 from spec.state import ServerId
 

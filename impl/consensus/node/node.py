@@ -143,11 +143,7 @@ class Node:
         self.write_pacer = Pacer(clock, self._round_trips, limits.batching_s, self._schedule_turn)
         self._reads = Reads(core, clock, self.read_pacer, last_id, timing.retry_s)
         self._writes = Writes(
-            core,
-            self.deadlines,
-            limits,
-            self.write_pacer,
-            self._probes.committed,
+            core, self.deadlines, limits, self.write_pacer, self._probes.committed
         )
         self._forwarding = Forwarding(
             self._writes,

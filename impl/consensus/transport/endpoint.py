@@ -8,10 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from impl.consensus.transport.handshake import RejectReason
-from impl.consensus.transport.wire import (
-    Hello,
-    Offer,
-)
+from impl.consensus.transport.wire import Hello, Offer
 from spec.state import ServerId
 
 

@@ -15,12 +15,7 @@ from impl.consensus.health_conditions import SILENT
 from impl.consensus.transport.connections import Incoming, Outgoing
 from impl.consensus.transport.endpoint import Endpoint
 from impl.consensus.transport.resolver import Resolver
-from impl.consensus.transport.wire import (
-    PEER,
-    VERSION,
-    Health,
-    Offer,
-)
+from impl.consensus.transport.wire import PEER, VERSION, Health, Offer
 from spec.state import ServerId
 
 log = logging.getLogger("impl.peers.transport")

@@ -35,11 +35,7 @@ class Pacer:
     """Paces the writes of a node, or its reads."""
 
     def __init__(
-        self,
-        clock: LoopClock,
-        round_trips: RoundTrips,
-        max_wait_s: float,
-        wake: Callable[[], None],
+        self, clock: LoopClock, round_trips: RoundTrips, max_wait_s: float, wake: Callable[[], None]
     ) -> None:
         """``wake`` is called when a wait has timed out."""
         self._clock = clock

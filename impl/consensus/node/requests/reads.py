@@ -34,12 +34,7 @@ class Reads:
     """The reads of one node's clients, from their arrival until they are answered."""
 
     def __init__(
-        self,
-        core: RaftCore,
-        clock: LoopClock,
-        pacer: Pacer,
-        last_id: RequestId,
-        retry_s: float,
+        self, core: RaftCore, clock: LoopClock, pacer: Pacer, last_id: RequestId, retry_s: float
     ) -> None:
         self._core = core
         self._clock = clock

@@ -26,11 +26,7 @@ from model_check.raft.proof.protocol.reads import WholeState
 from model_check.raft.proof.prover import resource_limit
 from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined
 from model_check.raft.proof.refinement.concrete_steps import check_step
-from model_check.raft.proof.symbolic.execution.executor import (
-    RULE_ERRORS,
-    CompletedPath,
-    Path,
-)
+from model_check.raft.proof.symbolic.execution.executor import RULE_ERRORS, CompletedPath, Path
 from model_check.raft.proof.symbolic.execution.records import Record
 from model_check.raft.proof.symbolic.execution.sequences import Seq, Table
 from model_check.raft.proof.symbolic.execution.values import (

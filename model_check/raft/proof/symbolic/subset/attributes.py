@@ -11,19 +11,9 @@ import z3
 from model_check.raft.proof.symbolic.execution import records
 from model_check.raft.proof.symbolic.execution.executor import path
 from model_check.raft.proof.symbolic.execution.sequences import Table
-from model_check.raft.proof.symbolic.execution.values import (
-    INT,
-    TRUTH,
-    Members,
-    Num,
-    Payload,
-)
+from model_check.raft.proof.symbolic.execution.values import INT, TRUTH, Members, Num, Payload
 from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
-from model_check.raft.proof.symbolic.subset.iteration import (
-    USE_A_COMPREHENSION,
-    collect,
-    unseen_in,
-)
+from model_check.raft.proof.symbolic.subset.iteration import USE_A_COMPREHENSION, collect, unseen_in
 from model_check.raft.proof.symbolic.subset.operands import (
     PAYLOADS,
     as_reads,
@@ -32,11 +22,7 @@ from model_check.raft.proof.symbolic.subset.operands import (
     record_class,
     refuse,
 )
-from model_check.raft.proof.symbolic.subset.operators import (
-    immutable,
-    is_instance,
-    union,
-)
+from model_check.raft.proof.symbolic.subset.operators import immutable, is_instance, union
 from model_check.raft.proof.symbolic.subset.tables import TABLE_METHODS
 from spec.state import RequestId
 

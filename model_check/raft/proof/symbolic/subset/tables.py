@@ -6,22 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 from model_check.raft.proof.symbolic.execution.sequences import Table
-from model_check.raft.proof.symbolic.execution.values import (
-    Id,
-    Num,
-    Set,
-    z,
-)
+from model_check.raft.proof.symbolic.execution.values import Id, Num, Set, z
 from model_check.raft.proof.symbolic.subset.functions import as_set
-from model_check.raft.proof.symbolic.subset.iteration import (
-    Generator,
-    for_every,
-    opened,
-)
-from model_check.raft.proof.symbolic.subset.operands import (
-    as_servers,
-    refuse,
-)
+from model_check.raft.proof.symbolic.subset.iteration import Generator, for_every, opened
+from model_check.raft.proof.symbolic.subset.operands import as_servers, refuse
 
 
 def server_in(value: Any) -> Id:
