@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
 from pathlib import Path
 
 from impl.control_groups import memory_limits
@@ -20,28 +19,17 @@ CONNECTION_BYTES, TLS_CONNECTION_BYTES = 8 << 10, 48 << 10
 """The memory of an idle client's connection."""
 
 
-@dataclass(frozen=True, slots=True)
 class Shares:
     """The limits that fit into a budget. Snapshots and copies make each part take a multiple."""
 
-    keys: int
-    log: int
-    history: int
-    clients: int
-    """For pending commands and unread replies."""
-    connections: int
-
-    @classmethod
-    def of(cls, budget: int) -> Shares:
-        """Divide a budget."""
+    def __init__(self, budget: int) -> None:
         spare = max(budget - RESERVED, budget // 4)
-        return cls(
-            keys=spare // 4,
-            log=spare // 32,
-            history=spare // 24,
-            clients=spare // 12,
-            connections=spare // 8,
-        )
+        self.keys = spare // 4
+        self.log = spare // 32
+        self.history = spare // 24
+        self.clients = spare // 12
+        """For pending commands and unread replies."""
+        self.connections = spare // 8
 
     def max_clients(self, *, uses_tls: bool) -> int:
         """Return how many connections fit."""
@@ -59,7 +47,7 @@ def needed_for(max_value: int) -> int:
 def fitting_quota(budget: int, max_value: int) -> int:
     """Return the share of the keys, or less if large values need the room."""
     spare = max(0, budget - needed_for(max_value))
-    return min(Shares.of(budget).keys, SMALLEST_QUOTA + spare // KEY_COPIES)
+    return min(Shares(budget).keys, SMALLEST_QUOTA + spare // KEY_COPIES)
 
 
 def available_memory(root: Path = Path("/")) -> int:

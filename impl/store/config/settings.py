@@ -108,7 +108,7 @@ class StoreSettings(Settings):
         if self.maxmemory != "auto":
             return self.maxmemory
         if self.memory_budget is None:  # the released default, which existing data may fill
-            return Shares.of(self.budget).keys
+            return Shares(self.budget).keys
         return fitting_quota(self.memory_budget, self.max_value)
 
     @property

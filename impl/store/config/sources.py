@@ -49,7 +49,7 @@ class ResolvedSettings:
 
     def fitting_defaults(self) -> dict[str, Any]:
         """Return the defaults that are too high for a server's memory, with values that fit."""
-        shares = Shares.of(self.settings.budget)
+        shares = Shares(self.settings.budget)
         limits = {
             "snapshot_bytes": shares.log,
             "history_bytes": shares.history,

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
 from impl.consensus.health_conditions import KINDS, Kind, Problem
 
@@ -46,12 +47,11 @@ def check_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
         yield Problem(kind="memory", text=text)
 
 
-def check_clients(usage: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
-    """Report a health problem if the node is at its limit of client connections."""
-    if usage is not None:
-        count, host, theirs = usage
-        is_limited = count < max_clients
-        remedy = "raise the limit on open files (ulimit -n)" if is_limited else "raise max-clients"
-        text = f"the node has {count} clients ({theirs} from {host}) and accepts no more"
-        text = f"{text}: close some connections, or {remedy}"
-        yield Problem(kind="max-clients", text=text, is_ready=False)
+def too_many_clients(hosts: Sequence[str], max_clients: int) -> Problem:
+    """Return the problem of a node at its limit of connections, given the host of each client."""
+    ((host, theirs),) = Counter(hosts).most_common(1)
+    is_limited = len(hosts) < max_clients
+    remedy = "raise the limit on open files (ulimit -n)" if is_limited else "raise max-clients"
+    text = f"the node has {len(hosts)} clients ({theirs} from {host}) and accepts no more"
+    text = f"{text}: close some connections, or {remedy}"
+    return Problem(kind="max-clients", text=text, is_ready=False)

@@ -71,29 +71,17 @@ class Formatter(logging.Formatter):
         self._member, self._form = member, form
 
     def format(self, record: logging.LogRecord) -> str:
-        fields = _fields(record)
+        when, level, message = _time(record), record.levelname.lower(), _message(record)
+        fields = {n: getattr(record, n) for n in (*FIELDS, "held_back") if hasattr(record, n)}
         if self._form == "json":
-            return json.dumps(
-                {
-                    "time": _time(record),
-                    "level": record.levelname.lower(),
-                    "logger": record.name,
-                    "node": self._member,
-                    "message": _message(record),
-                    **fields,
-                }
-            )
+            head = {"time": when, "level": level, "logger": record.name, "node": self._member}
+            return json.dumps({**head, "message": message, **fields})
         where = [f"n{self._member}"]
         where += [f"{name[0]}{fields[name]}" for name in FIELDS if name in fields]
-        line = f"{_time(record)} {record.levelname.lower():<7} {' '.join(where)} {_message(record)}"
+        line = f"{when} {level:<7} {' '.join(where)} {message}"
         if "held_back" in fields:
             line += f" ({fields['held_back']} more like this were suppressed)"
         return printable(line)
-
-
-def _fields(record: logging.LogRecord) -> dict[str, object]:
-    names = (*FIELDS, "held_back")
-    return {name: getattr(record, name) for name in names if hasattr(record, name)}
 
 
 def _message(record: logging.LogRecord) -> str:
@@ -128,9 +116,6 @@ class NonBlockingStream:
         except Full:
             self._lost += 1
 
-    def flush(self) -> None:
-        """Do nothing: every line is flushed when it is written."""
-
     def _write_all(self) -> None:
         while True:
             data = self._lines.get().encode(errors="backslashreplace")
@@ -149,22 +134,15 @@ class NonBlockingStream:
             time.sleep(0.001)
 
 
-def start_logging(
-    member: ServerId, form: str, level: str, stream: TextIO | None = None
-) -> logging.Handler:
+def start_logging(member: ServerId, form: str, level: str, stream: TextIO | None = None) -> None:
     """Log to ``stream`` (default: standard error) as ``text`` or ``json``, from ``level`` on."""
+    handler = logging.StreamHandler[Any](stream)
     if stream is None and sys.stderr is not None:  # None if it was closed before the start
-        handler: logging.StreamHandler[Any] = logging.StreamHandler(
-            NonBlockingStream(sys.stderr.fileno())
-        )
-    else:
-        handler = logging.StreamHandler(stream)
+        handler.setStream(NonBlockingStream(sys.stderr.fileno()))
     handler.setFormatter(Formatter(member, form))
     handler.addFilter(RateLimit())
-    root = logging.getLogger()
-    root.handlers[:] = [handler]
+    logging.getLogger().handlers[:] = [handler]
     set_level(level)
-    return handler
 
 
 def set_level(level: str) -> None:

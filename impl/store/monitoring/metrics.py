@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from aiohttp import web
 from prometheus_client import (
@@ -32,7 +32,6 @@ from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
 from impl.consensus.config.address import Address
-from impl.consensus.health.status import PeerStatus
 from impl.consensus.health_conditions import printable
 from impl.store.monitoring.readiness import why_not_ready
 from impl.store.monitoring.status import StoreStatus
@@ -48,11 +47,7 @@ EXPOSITION = {"Content-Type": "text/plain; version=0.0.4"}
 IDLE_S = 75.0
 """An HTTP connection is closed after this long without a request."""
 
-
-class Observed(Protocol):
-    """A node that reports its status."""
-
-    def status(self) -> StoreStatus: ...
+GetStatus = Callable[[], StoreStatus]
 
 
 class Metrics(Collector):
@@ -60,27 +55,14 @@ class Metrics(Collector):
 
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
-        self.sync_seconds = Histogram(
-            "raft_sync_seconds",
-            "Duration of one durable write",
-            buckets=LATENCY_BUCKETS,
-            registry=self.registry,
-        )
-        self.commit_seconds = Histogram(
-            "raft_commit_seconds",
-            "Time on the leader from the arrival of an entry's first command to its replies",
-            buckets=LATENCY_BUCKETS,
-            registry=self.registry,
-        )
-        self.leader_changes = Counter(
-            "raft_leader_changes", "Leader changes seen by this node", registry=self.registry
-        )
-        self.rejected_frames = Counter(
-            "raft_rejected_frames",
-            "Peer connections closed because of invalid or missing data",
-            ["reason"],
-            registry=self.registry,
-        )
+        histogram = partial(Histogram, buckets=LATENCY_BUCKETS, registry=self.registry)
+        counter = partial(Counter, registry=self.registry)
+        self.sync_seconds = histogram("raft_sync_seconds", "Duration of one durable write")
+        text = "Time on the leader from the arrival of an entry's first command to its replies"
+        self.commit_seconds = histogram("raft_commit_seconds", text)
+        self.leader_changes = counter("raft_leader_changes", "Leader changes seen by this node")
+        text = "Peer connections closed because of invalid or missing data"
+        self.rejected_frames = counter("raft_rejected_frames", text, ["reason"])
         self.elections: deque[dict[str, int]] = deque(maxlen=10)
         """The last leaders that this node has heard of, the latest first."""
         self._leads: tuple[ServerId, Term] | None = None
@@ -88,10 +70,10 @@ class Metrics(Collector):
         ProcessCollector(registry=self.registry)
 
     def observe(
-        self, node: Observed, commands: Mapping[str, int], errors: Mapping[str, int]
+        self, status: GetStatus, commands: Mapping[str, int], errors: Mapping[str, int]
     ) -> None:
         """Include the node's status, its commands by kind, and its error replies by code."""
-        self._node, self._commands, self._errors = node, commands, errors
+        self._status, self._commands, self._errors = status, commands, errors
         self.registry.register(self)
 
     def count_refused(self, reason: str) -> None:
@@ -120,7 +102,7 @@ class Metrics(Collector):
 
     def collect(self) -> Iterable[Metric]:
         """Yield the metrics that are read from the node's status."""
-        status = self._node.status()
+        status = self._status()
         yield Gauge("raft_has_leader", "1 if a leader is known", value=status.leader is not None)
         yield Gauge("raft_is_leader", "1 if this node is the leader", value=status.role == "leader")
         yield Gauge("raft_term", "Current term", value=status.term)
@@ -148,10 +130,8 @@ class Metrics(Collector):
         is_ready = all(problem.is_ready for problem in status.problems)
         yield Gauge("raft_ready", "1 while /readyz answers 200", value=is_ready)
         yield _gauges("raft_build_info", "Version of the program", "version", {status.version: 1})
-        name, text = (
-            "raft_certificate_expiry_timestamp_seconds",
-            "Expiry of a certificate, in Unix seconds",
-        )
+        name = "raft_certificate_expiry_timestamp_seconds"
+        text = "Expiry of a certificate, in Unix seconds"
         yield _gauges(name, text, "certificate", status.certificates)
         text = "Commands that clients have sent to this node"
         yield _family(CounterMetricFamily, "raft_commands", text, "kind", self._commands)
@@ -159,9 +139,11 @@ class Metrics(Collector):
         yield _family(CounterMetricFamily, "raft_errors", text, "code", self._errors)
         connected = {peer.member: peer.connected for peer in status.peers}
         yield _gauges("raft_peer_connected", "1 if the peer is reachable", "member", connected)
-        text, lags = "Entries the peer lags behind the leader", _known(status.peers, "lag")
+        lags = {peer.member: peer.lag for peer in status.peers}
+        text = "Entries the peer lags behind the leader"
         yield _gauges("raft_peer_lag_entries", text, "member", lags)
-        text, times = "Round-trip time to the peer", _known(status.peers, "round_trip_s")
+        times = {peer.member: peer.round_trip_s for peer in status.peers}
+        text = "Round-trip time to the peer"
         yield _gauges("raft_peer_round_trip_seconds", text, "member", times)
 
 
@@ -170,36 +152,31 @@ def _family(
     name: str,
     text: str,
     label: str,
-    values: Mapping[Any, float],
+    values: Mapping[Any, float | None],
 ) -> Metric:
-    """Return a metric with one sample for each value of a label."""
+    """Return a metric with one sample for each value of a label. ``None`` is left out."""
     family = kind(name, text, labels=[label])
     for key, value in values.items():
-        family.add_metric([str(key)], value)
+        if value is not None:
+            family.add_metric([str(key)], value)
     return family
 
 
 _gauges = partial(_family, Gauge)
 
 
-def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
-    """Return the status field ``name`` of each peer by member number, omitting ``None``."""
-    values = {peer.member: getattr(peer, name) for peer in peers}
-    return {member: value for member, value in values.items() if value is not None}
-
-
 def application(
-    node: Observed, metrics: Metrics, contact_within_s: float, address: Address
+    status_now: GetStatus, metrics: Metrics, contact_within_s: float, address: Address
 ) -> web.Application:
     """Return the HTTP application for a port at ``address``."""
     names = {address.host, "localhost", "127.0.0.1", "::1"} if address.is_loopback else None
 
     def readyz(request: web.Request) -> web.Response:
-        reason = why_not_ready(node.status(), contact_within_s, "serial" in request.query)
+        reason = why_not_ready(status_now(), contact_within_s, "serial" in request.query)
         return web.Response(status=503 if reason else 200, text=f"{printable(reason) or 'ok'}\n")
 
     def overview(_: web.Request) -> web.Response:
-        status = dataclasses.asdict(node.status())
+        status = dataclasses.asdict(status_now())
         nodes = [{"member": status["member"], "status": status}]
         body = {"nodes": nodes, "elections": list(metrics.elections), "load": metrics.load()}
         return web.json_response(body)
@@ -209,7 +186,7 @@ def application(
         "/overview": overview,
         "/livez": lambda _: web.Response(text="ok\n"),
         "/readyz": readyz,
-        "/status": lambda _: web.json_response(dataclasses.asdict(node.status())),
+        "/status": lambda _: web.json_response(dataclasses.asdict(status_now())),
         "/metrics": lambda _: web.Response(body=metrics.text(), headers=EXPOSITION),
     }
 
@@ -230,11 +207,9 @@ async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRun
     Beyond ``MAX_CONNECTIONS`` the oldest connections are closed, so that clients which leak
     connections cannot exhaust the node's file descriptors.
     """
-    listeners: list[asyncio.Server] = []
 
     async def stop_listening(_: web.Application) -> None:
-        for listener in listeners:
-            listener.close()
+        listener.close()
 
     app.on_shutdown.append(stop_listening)
     runner = web.AppRunner(app, access_log=None, handle_signals=False, keepalive_timeout=IDLE_S)
@@ -251,6 +226,6 @@ async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRun
         return server()
 
     loop = asyncio.get_running_loop()
-    listeners.append(await loop.create_server(accept, address.bind_host, address.port))
-    port: int = listeners[0].sockets[0].getsockname()[1]
+    listener = await loop.create_server(accept, address.bind_host, address.port)
+    port: int = listener.sockets[0].getsockname()[1]
     return runner, port

@@ -50,7 +50,7 @@ from impl.store.redis.replies import error as error_reply
 from spec.log import base_index, entry_at, last_index
 from spec.quorum import members
 from spec.recovery.identity import member_numbers, member_of, numbers_in
-from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
+from spec.state import Command, Configuration, Index, Log, ServerId
 
 log = logging.getLogger("impl.admin.membership")
 
@@ -263,16 +263,14 @@ class Administration:
         if self.node.leader == member:
             return {"leader": member}
         await self._changes.require_leadership()
-        failure = self.network.failures().get(member)
-        if failure:
-            raise Refusal("REFUSED", f"n{member} cannot be reached ({failure})")
-        refusal = self.node.transfer_leadership(self.member.admission.server_at(member) or member)
-        if refusal:
-            raise Refusal("REFUSED", f"{refusal}; nothing was changed")
         node, failures = self.node, self.network.failures
+        if failure := failures().get(member):
+            raise Refusal("REFUSED", f"n{member} cannot be reached ({failure})")
+        if refusal := node.transfer_leadership(self.member.admission.server_at(member) or member):
+            raise Refusal("REFUSED", f"{refusal}; nothing was changed")
         await wait_until(lambda: node.leader == member or member in failures(), TRANSFER_S)
         if node.leader != member:
-            failure = self.network.failures().get(member)
+            failure = failures().get(member)
             reason = f"cannot be reached ({failure})" if failure else "did not take over in time"
             cause = self.member.health.reports().get(member, "see status")
             raise Refusal("REFUSED", f"n{member} {reason}: {cause}")
@@ -295,16 +293,13 @@ class Administration:
 def _entry_row(entries: Log, index: Index) -> dict[str, Any]:
     entry = entry_at(entries, index)
     assert entry is not None, "the index is in the log"
-    row: dict[str, Any] = {"index": index, "term": entry.term, "kind": type(entry.payload).__name__}
+    kind, holds = type(entry.payload).__name__, ""
     match entry.payload:
         case Configuration(old=old, new=new):
-            halves = [str(sorted(member_numbers(half))) for half in (old, new) if half]
-            return {**row, "holds": " and ".join(halves)}
+            holds = " and ".join(str(sorted(member_numbers(half))) for half in (old, new) if half)
         case Command() as command:
-            _, commands = commands_in(command)
-            return {**row, "holds": f"{len(commands)} commands, {len(command.data)} bytes"}
-        case NoOp():
-            return {**row, "holds": ""}
+            holds = f"{len(commands_in(command)[1])} commands, {len(command.data)} bytes"
+    return {"index": index, "term": entry.term, "kind": kind, "holds": holds}
 
 
 def parse_number(text: str) -> int:

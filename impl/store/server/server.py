@@ -41,7 +41,7 @@ from impl.store.config.spelling import FLAGS, Flags
 from impl.store.config.text_files import password_defect, read_password
 from impl.store.data.operations import newest_version
 from impl.store.data.store import KeyValueStore
-from impl.store.monitoring.conditions import check_clients, check_memory
+from impl.store.monitoring.conditions import check_memory, too_many_clients
 from impl.store.monitoring.logging_setup import set_level
 from impl.store.monitoring.metrics import Metrics, application, serve_http
 from impl.store.monitoring.status import StoreStatus, resident_bytes
@@ -150,7 +150,7 @@ class StoreServer:
             sentinel=self._sentinel,
             new_worker=new_worker,
         )
-        self.metrics.observe(self, self.listener.commands, self.listener.errors)
+        self.metrics.observe(self.status, self.listener.commands, self.listener.errors)
 
     def _own_place(self) -> MemberAddresses:
         """Return this node's advertised addresses.
@@ -185,7 +185,8 @@ class StoreServer:
         for error in self._unusable.values():
             text = f"{error}; correct it before the next start, and send SIGHUP"
             yield Problem(kind="settings", text=text)
-        yield from check_clients(self.listener.saturation, self._settings.max_clients)
+        if len(clients := self.listener.clients) >= self.listener.limits.connections:
+            yield too_many_clients([client.host for client in clients], self._settings.max_clients)
 
     async def run(self, stop: asyncio.Event) -> str | None:
         """Serve until ``stop`` is set or a fatal error occurs; return the error, if any."""
@@ -249,7 +250,7 @@ class StoreServer:
         address = self._settings.listen_http
         if address is None:
             return None
-        app = application(self, self.metrics, self._settings.election_timeout_max, address)
+        app = application(self.status, self.metrics, self._settings.election_timeout_max, address)
         with listening("listen-http", address):
             runner, port = await serve_http(app, address)
         log.info("serving metrics and status at http://%s", Address(address.host, port))

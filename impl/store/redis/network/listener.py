@@ -6,7 +6,6 @@ import asyncio
 import logging
 import resource
 import ssl
-from collections import Counter
 from functools import partial
 
 from impl.consensus.config.address import Address
@@ -60,14 +59,6 @@ class ClientListener(ClientServices):
             address.port,
             backlog=1024,
         )
-
-    @property
-    def saturation(self) -> tuple[int, str, int] | None:
-        """Return ``None``, or at the connection limit (clients, busiest host, its clients)."""
-        if len(self.clients) < self.limits.connections:
-            return None
-        hosts = Counter(client.host for client in self.clients)
-        return len(self.clients), *hosts.most_common(1)[0]
 
     def unblock(self, refusal: NotDone) -> None:
         """End blocked reads and invalidate all caches, since this node may miss changes."""

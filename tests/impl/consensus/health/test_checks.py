@@ -20,7 +20,7 @@ from impl.consensus.membership.address_book import MemberAddresses, was_removed
 from impl.consensus.transport.peers import PeerHealth
 from impl.consensus.transport.wire import Health
 from impl.store.config.spelling import FLAGS
-from impl.store.monitoring.conditions import check_clients
+from impl.store.monitoring.conditions import too_many_clients
 from spec.properties.history_variables import initial_server
 from spec.recovery.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Leader, ServerId
@@ -80,12 +80,12 @@ def certificate(days_left: float) -> Iterator[Problem]:
         (check_data(member(access_error=os.strerror(errno.EMFILE))), "disk-barred", "ulimit", True),
         (check_data(member(snapshot_failure="d/taken.part")), "no-snapshot", "d/taken.part", True),
         (
-            check_clients((100, "::1", 9), 100),
+            [too_many_clients([*["::1"] * 9, *map(str, range(91))], 100)],
             "max-clients",
             "(9 from ::1) and accepts no more",
             False,
         ),
-        (check_clients((80, "::1", 9), 100), "max-clients", "ulimit", False),
+        ([too_many_clients(["::1"] * 80, 100)], "max-clients", "ulimit", False),
         (certificate(1), "certificate", "c.crt is valid until 2", True),
         (certificate(-1), "certificate", "c.crt is valid until 2", False),
         (check_links(member(heard={TWO: heard(0.2)})), "slow-link", "n2 in 0.20 s", True),
@@ -100,12 +100,7 @@ def test_each_problem_names_its_cause(found, kind: str, message: str, is_ready: 
 
 def test_a_healthy_node_has_no_problem() -> None:
     healthy = member(heard={TWO: heard()})
-    assert not [
-        *check_data(healthy),
-        *check_links(healthy),
-        *certificate(5),
-        *check_clients(None, 100),
-    ]
+    assert not [*check_data(healthy), *check_links(healthy), *certificate(5)]
 
 
 def test_only_the_leader_classifies_a_peer_as_removed() -> None:

@@ -54,7 +54,7 @@ def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monk
     monkeypatch.setattr("impl.store.config.settings.available_memory", lambda: 128 << 20)
     done = check()
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
-    assert Shares.of(128 << 20).keys == 8 << 20
+    assert Shares(128 << 20).keys == 8 << 20
     lowered = check("--memory-budget", "128M", "--maxmemory", "8M").stdout
     assert f"max-client-memory = {16 << 20} " in lowered, "the largest value must fit"
 

@@ -16,7 +16,7 @@ from impl.store.config.settings import StoreSettings
 from impl.store.config.sources import show
 from impl.store.monitoring.conditions import STORE_KINDS
 from impl.store.monitoring.metrics import Metrics
-from tests.impl.store.monitoring.test_metrics import FULL, STATUS, FakeNode
+from tests.impl.store.monitoring.test_metrics import FULL, STATUS
 from tests.support.doc_runner import ROOT, check_generated
 
 SETTINGS = """\
@@ -65,7 +65,7 @@ def families() -> dict[str, Metric]:
     peers = tuple(replace(peer, round_trip_s=0.1) for peer in STATUS.peers)
     status = replace(STATUS, peers=peers, problems=(FULL,), clock_ahead_s=0, certificates={"c": 1})
     metrics = Metrics()
-    metrics.observe(FakeNode(status), {"read": 1}, {"OOM": 1})
+    metrics.observe(lambda: status, {"read": 1}, {"OOM": 1})
     metrics.count_refused("too long")
     return {
         family.name + "_total" * (family.type == "counter"): family

@@ -235,12 +235,12 @@ def test_config_set_rejects_unsupported_values(run_scenario) -> None:
     ],
 )
 def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> None:
-    assert Shares.of(available_memory(tmp_path)).keys > 128 * MB
+    assert Shares(available_memory(tmp_path)).keys > 128 * MB
     files = {f"sys/fs/cgroup/{name}": limit for name, limit in files.items()}
     for name, content in {"proc/self/cgroup": group, **files}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{content}\n")
-    assert Shares.of(available_memory(tmp_path)).keys == 128 * MB
+    assert Shares(available_memory(tmp_path)).keys == 128 * MB
 
 
 def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> None:

@@ -67,7 +67,7 @@ def fetch(
     node: FakeNode, path: str, headers: dict[str, str] | None = None, metrics: Metrics | None = None
 ) -> tuple[int, str]:
     async def exchange() -> tuple[int, str]:
-        app = application(node, metrics or Metrics(), 0.3, ANY_PORT)
+        app = application(node.status, metrics or Metrics(), 0.3, ANY_PORT)
         runner, port = await serve_http(app, ANY_PORT)
         try:
             async with (
@@ -83,7 +83,7 @@ def fetch(
 
 def test_idle_connections_do_not_lock_out_new_ones() -> None:
     async def scenario() -> None:
-        app = application(FakeNode(STATUS), Metrics(), 0.3, ANY_PORT)
+        app = application(lambda: STATUS, Metrics(), 0.3, ANY_PORT)
         runner, port = await serve_http(app, ANY_PORT)
         with ExitStack() as stack:
             idle = [socket.create_connection(("127.0.0.1", port)) for _ in range(30)]
@@ -141,7 +141,7 @@ def test_metrics_are_exported_in_prometheus_format() -> None:
     node = FakeNode(
         replace(status, problems=(FULL, SLOW, FULL), peers=(*STATUS.peers, third)),
     )
-    metrics.observe(node, {"read": 7}, {"NOLEADER": 2})
+    metrics.observe(node.status, {"read": 7}, {"NOLEADER": 2})
     metrics.sync_seconds.observe(0.001)
     metrics.rejected_frames.labels(reason="too long").inc()
     _, text = fetch(node, "/metrics", metrics=metrics)
