@@ -502,7 +502,7 @@ class Database:
         return "none" if self._live(key) is None else "string"
 
     @read(FIRST, is_cheap=True)
-    def _pttl(self, key: bytes) -> Result:
+    def _pttl(self, key: bytes) -> int:
         """Return the remaining time to live, which depends on the clock as well as the log."""
         record = self._live(key)
         if record is None:
@@ -512,11 +512,10 @@ class Database:
     @read(FIRST, is_cheap=True)
     def _ttl(self, key: bytes) -> Result:
         left = self._pttl(key)
-        assert isinstance(left, int)
         return left if left < 0 else (left + 500) // 1000
 
     @read(FIRST, is_cheap=True)
-    def _pexpiretime(self, key: bytes) -> Result:
+    def _pexpiretime(self, key: bytes) -> int:
         record = self._live(key)
         if record is None:
             return -2
@@ -525,7 +524,6 @@ class Database:
     @read(FIRST, is_cheap=True)
     def _expiretime(self, key: bytes) -> Result:
         time_ms = self._pexpiretime(key)
-        assert isinstance(time_ms, int)
         return time_ms if time_ms < 0 else (time_ms + 500) // 1000
 
     @read(FIRST)

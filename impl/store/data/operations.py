@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum, auto
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from impl.machine import Result
 
@@ -57,25 +57,19 @@ def read(
     since: int, *, is_cheap: bool = False, takes_keys: bool = True
 ) -> Callable[[Method], Method]:
     """Declare an operation that changes nothing. It has the method's name, without ``_``."""
-
-    def declare(method: Method) -> Method:
-        declaration = Declaration(
-            method, since, writes=False, is_cheap=is_cheap, reads_keys=takes_keys
-        )
-        OPERATIONS[method.__name__.removeprefix("_")] = declaration
-        return method
-
-    return declare
+    return _declare("", since=since, writes=False, is_cheap=is_cheap, reads_keys=takes_keys)
 
 
 def write(
     since: int, stores: Stores = Stores.ANYTHING, *, name: str = ""
 ) -> Callable[[Method], Method]:
     """Declare an operation that changes keys. By default it is named as by ``read``."""
+    return _declare(name, since=since, writes=True, stores=stores)
 
+
+def _declare(name: str, **about: Any) -> Callable[[Method], Method]:
     def declare(method: Method) -> Method:
-        declaration = Declaration(method, since, writes=True, stores=stores)
-        OPERATIONS[name or method.__name__.removeprefix("_")] = declaration
+        OPERATIONS[name or method.__name__.removeprefix("_")] = Declaration(method, **about)
         return method
 
     return declare

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from impl.consensus.sessions import Packed, Sessions
-from impl.machine import Failure, Result, StateMachine, decode_result, encode_result
+from impl.machine import Failure, Result
 from impl.store.data.cow_map import SHARDS
 from impl.store.data.database import Database, Operation, Shard, bounded
 from impl.store.data.dry_run import Meter
@@ -28,8 +28,6 @@ from impl.store.data.operations import OPERATIONS
 from impl.store.data.preconditions import for_leader, for_log
 from impl.store.data.revisions import FORMAT, MAX_EVENTS, Position, Timeline
 from impl.store.data.sessions_copy import SessionsCopy
-
-__all__ = ["Failure", "KeyValueStore", "Result", "StateMachine", "decode_result", "encode_result"]
 
 DATABASES = 16
 NEWEST = 1 << 30
@@ -270,10 +268,8 @@ class KeyValueStore:
         """Load a snapshot into an empty store, one chunk in each step."""
         rest = iter(chunks)
         head = msgspec.msgpack.decode(next(rest, b""), type=_Head)
-        if head.format not in (
-            FORMAT,
-            *(each.since for each in OPERATIONS.values() if each.writes),
-        ):
+        formats = {FORMAT, *(each.since for each in OPERATIONS.values() if each.writes)}
+        if head.format not in formats:
             raise msgspec.DecodeError(f"the snapshot has format {head.format}: upgrade this node")
         timeline = self.timeline
         timeline.version = head.format

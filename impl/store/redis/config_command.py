@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from impl.machine import Failure
 from impl.store.data.glob import matches
 from impl.store.data.store import DATABASES, KeyValueStore
 from impl.store.redis.commands.data import SYNTAX, Refused, shown
@@ -83,7 +82,7 @@ class RedisConfig:
             name, text = shown(word).lower(), value.decode(errors="replace")
             if name not in self._all():
                 problem = "Unknown option or number of arguments for CONFIG SET"
-                raise Refused(Failure("ERR", f"{problem} - '{shown(word)}'"))
+                raise Refused(f"{problem} - '{shown(word)}'")
             problem = "duplicate parameter" if name in wanted else ""
             if len(text) > MAX_LENGTH:
                 problem = "argument too long"
@@ -95,7 +94,7 @@ class RedisConfig:
                 problem = "argument must be an integer of at least 0"
             if problem:
                 begin = f"CONFIG SET failed (possibly related to argument '{name}')"
-                raise Refused(Failure("ERR", f"{begin} - {problem}"))
+                raise Refused(f"{begin} - {problem}")
             wanted[name] = text
         self._remembered |= {name: wanted[name] for name in wanted.keys() & _REMEMBERED}
         if "maxmemory" in wanted:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Generator, Iterator
+from itertools import chain
 
 import hiredis
 
@@ -83,11 +84,7 @@ class Parser:
         last = data.rfind(b"\r\n*") + 2
         if last >= 2 and self._parse(data[:last], commands):  # the last one was incomplete
             data = data[last:]
-        return self._then_exactly(commands, data)
-
-    def _then_exactly(self, commands: list[list[bytes]], data: bytes) -> Iterator[list[bytes]]:
-        yield from commands
-        yield from self._feed_exactly(data)
+        return chain(commands, self._feed_exactly(data))
 
     def _continue_exactly(self, data: bytes) -> Iterator[list[bytes]]:
         """Finish the current command with ``ExactParser``, then try hiredis on the rest."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import assert_never
 
 import msgspec
 
@@ -83,13 +82,9 @@ def encode(value: object, protocol: int = 2) -> bytes:
 
 def failure_of(outcome: NotDone | Unknown) -> Failure:
     """Return the error for a request without results."""
-    match outcome:
-        case NotDone(reason=reason, code=("NOLEADER" | "SHUTDOWN" | "BUSY") as code):
-            return Failure(RETRIED, f"{code} {reason}")
-        case NotDone(reason=reason, code=code):
-            return Failure(code, reason)
-        case Unknown(reason=reason):
-            text = f"the command may or may not have been executed: {reason}"
-            return Failure("UNKNOWN", text)
-        case _:
-            assert_never(outcome)
+    if isinstance(outcome, Unknown):
+        text = f"the command may or may not have been executed: {outcome.reason}"
+        return Failure("UNKNOWN", text)
+    if outcome.code in ("NOLEADER", "SHUTDOWN", "BUSY"):
+        return Failure(RETRIED, f"{outcome.code} {outcome.reason}")
+    return Failure(outcome.code, outcome.reason)

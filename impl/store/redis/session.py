@@ -232,7 +232,7 @@ class Session:
                 return self._other(args)
             self.latest = command
             if type(args) is TooLarge:
-                raise Refused(Failure("ERR", args.problem))
+                raise Refused(args.problem)
             if not command.min_args <= len(args) <= command.max_args:
                 raise Refused(wrong_number(command.name))
             if command.writes:
@@ -279,14 +279,13 @@ class Session:
         ):
             raise Refused(Failure("NOAUTH", "Authentication required."))
         if type(args) is TooLarge:
-            raise Refused(Failure("ERR", args.problem))
+            raise Refused(args.problem)
         if command is None:
             raise Refused(_unknown(args))
         if command.subcommands and len(args) > 1:
             command = command_info.find(self._known, args)
             if command is None:
-                text = f"unknown subcommand '{shown(args[1])}'. Try {name.upper()} HELP."
-                raise Refused(Failure("ERR", text))
+                raise Refused(f"unknown subcommand '{shown(args[1])}'. Try {name.upper()} HELP.")
         if not command.min_args <= len(args) <= command.max_args:
             raise Refused(wrong_number(command.name))
         is_for_listeners = "pubsub" in command.flags or name in ("ping", "quit", "reset")
@@ -294,7 +293,7 @@ class Session:
             text = (
                 "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this"
             )
-            raise Refused(Failure("ERR", f"Can't execute '{command.name}': {text} context"))
+            raise Refused(f"Can't execute '{command.name}': {text} context")
         self.latest = command
         self.seen_commands.add(name)
         if self._transaction is None or name in _NOT_QUEUED:
@@ -304,7 +303,7 @@ class Session:
             finally:
                 self._note_state()
         if "no_multi" in command.flags:
-            raise Refused(Failure("ERR", "Command not allowed inside a transaction"))
+            raise Refused("Command not allowed inside a transaction")
         size = sum(map(len, args))
         if name == "script":
             queued = Queued(self.identity.protocol, self.database, args)
@@ -325,7 +324,7 @@ class Session:
     def execute(self, args: list[bytes], call: tuple[int, int, int] | None = None) -> Action:
         """Handle EXEC, possibly within ``SESSION CALL``."""
         if self._transaction is None:
-            raise Refused(Failure("ERR", "EXEC without MULTI"))
+            raise Refused("EXEC without MULTI")
         transaction, watched = self._transaction, self._watched
         self._transaction, self._watched = None, {}
         before, after = transaction.database_before, self.database
@@ -352,7 +351,7 @@ class Session:
     def discard(self, args: list[bytes]) -> Action:
         """Handle DISCARD."""
         if self._transaction is None:
-            raise Refused(Failure("ERR", "DISCARD without MULTI"))
+            raise Refused("DISCARD without MULTI")
         self.database = self._transaction.database_before
         self._transaction, self._watched = None, {}
         return Local(OK)
@@ -417,7 +416,7 @@ class Session:
             return Script(protocol, self.database, inner, self.token, (client_id, serial, oldest))
         command = _DATA.get(inner[0].lower())
         if command is None or not is_free:
-            raise Refused(Failure("ERR", "SESSION CALL takes a data command, a script, or EXEC"))
+            raise Refused("SESSION CALL takes a data command, a script, or EXEC")
         if not command.min_args <= len(inner) <= command.max_args:
             raise Refused(wrong_number(command.name))
         bare = command.operation(inner)

@@ -13,7 +13,6 @@ MAX_QUEUED_BYTES = 16 << 20
 STEP_COST = 100
 """The bytes that a command counts besides its arguments."""
 ABORTED = Failure("EXECABORT", "Transaction discarded because of previous errors.")
-TOO_LARGE = Failure("ERR", f"the transaction is too large: at most {MAX_QUEUED_BYTES} bytes")
 
 Delayed: TypeAlias = list[bytes]
 """A connection-level command, which runs at EXEC."""
@@ -36,7 +35,7 @@ class Transaction:
         self.size += size + STEP_COST
         if self.size > MAX_QUEUED_BYTES:
             self.steps.clear()
-            raise Refused(TOO_LARGE)
+            raise Refused(f"the transaction is too large: at most {MAX_QUEUED_BYTES} bytes")
         self.steps.append(step)
 
 

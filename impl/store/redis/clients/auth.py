@@ -6,8 +6,7 @@ AUTH, HELLO, CLIENT SETNAME and CLIENT SETINFO reply as in Redis.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Iterator
-from itertools import count
+from itertools import count, islice
 
 from impl.machine import Failure
 from impl.store.data.database import integer
@@ -17,7 +16,6 @@ VERSION = "7.2.0"
 """The version of Redis whose commands are understood."""
 
 _ids = count(1)
-_WRONG_PASSWORD = Failure("WRONGPASS", "invalid username-password pair or user is disabled.")
 
 
 class Identity:
@@ -51,45 +49,35 @@ class Identity:
         """Handle ``AUTH [user] password``."""
         if len(args) > 3:
             raise Refused(SYNTAX)
-        self._check_password(*args[1:])
+        if len(args) == 2 and self._password is None:
+            text = "AUTH <password> called without any password configured for the default user."
+            raise Refused(f"{text} Are you sure your configuration is correct?")
+        self._check_password(args[1] if len(args) == 3 else b"default", args[-1])
         return "OK"
 
-    def _check_password(self, *args: bytes) -> None:
-        user, given = args if len(args) == 2 else (b"default", args[0])
-        if self._password is None:
-            if len(args) == 2 and user == b"default":
-                return
-            if len(args) == 2:
-                raise Refused(_WRONG_PASSWORD)
-            text = "AUTH <password> called without any password configured for the default user."
-            raise Refused(Failure("ERR", f"{text} Are you sure your configuration is correct?"))
-        is_right = hmac.compare_digest(given, self._password.encode())
+    def _check_password(self, user: bytes, given: bytes) -> None:
+        is_right = self._password is None or hmac.compare_digest(given, self._password.encode())
         if user != b"default" or not is_right:
-            raise Refused(_WRONG_PASSWORD)
+            text = "invalid username-password pair or user is disabled."
+            raise Refused(Failure("WRONGPASS", text))
         self.is_authenticated = True
 
     def hello(self, args: list[bytes]) -> dict[bytes, object]:
         """Handle ``HELLO [version [AUTH user password] [SETNAME name]]``."""
-        protocol, name = self.protocol, self.name
-        rest: Iterator[bytes] = iter(args[1:])
-        if (version := next(rest, None)) is not None:
-            if integer(version) is None:
-                text = "Protocol version is not an integer or out of range"
-                raise Refused(Failure("ERR", text))
-            if version not in (b"2", b"3"):
-                raise Refused(Failure("NOPROTO", "unsupported protocol version"))
-            protocol = int(version)
+        name, rest = self.name, iter(args[1:])
+        protocol = integer(next(rest, b"%d" % self.protocol))
+        if protocol is None:
+            raise Refused("Protocol version is not an integer or out of range")
+        if protocol not in (2, 3):
+            raise Refused(Failure("NOPROTO", "unsupported protocol version"))
         for option in rest:
-            arguments = [next(rest, None) for _ in range(1 + (option.upper() == b"AUTH"))]
-            given = [word for word in arguments if word is not None]
-            match option.upper(), given:
+            match option.upper(), list(islice(rest, 2 if option.upper() == b"AUTH" else 1)):
                 case b"AUTH", [user, password]:
                     self._check_password(user, password)
                 case b"SETNAME", [new]:
                     name = _checked("Client names", new)
                 case _:
-                    text = f"Syntax error in HELLO option '{shown(option)}'"
-                    raise Refused(Failure("ERR", text))
+                    raise Refused(f"Syntax error in HELLO option '{shown(option)}'")
         if not self.is_authenticated:
             text = "HELLO must be called with the client already authenticated"
             raise Refused(Failure("NOAUTH", f"{text}, otherwise use HELLO <proto> AUTH"))
@@ -113,7 +101,7 @@ class Identity:
         """Handle ``CLIENT SETINFO attribute value``."""
         name = shown(attribute).lower()
         if name not in self.library:
-            raise Refused(Failure("ERR", f"Unrecognized option '{shown(attribute)}'"))
+            raise Refused(f"Unrecognized option '{shown(attribute)}'")
         self.library[name] = _checked(name, value).decode()
         self.library_bytes = sum(map(len, self.library.values()))
         return "OK"
@@ -122,6 +110,5 @@ class Identity:
 def _checked(what: str, name: bytes) -> bytes:
     """Return a name if CLIENT LIST can show it; otherwise raise ``Refused``."""
     if not all(33 <= byte <= 126 for byte in name):
-        text = f"{what} cannot contain spaces, newlines or special characters."
-        raise Refused(Failure("ERR", text))
+        raise Refused(f"{what} cannot contain spaces, newlines or special characters.")
     return name

@@ -27,9 +27,7 @@ class LeaderAnnouncer:
         """Notify a client of leader changes from now on."""
         self._registry.followers.add(client)
         if self._sentinel is not None and self._announcing is None:
-            self._announcing = asyncio.get_running_loop().create_task(
-                self._announce(self._sentinel)
-            )
+            self._announcing = asyncio.create_task(self._announce(self._sentinel))
 
     async def _announce(self, sentinel: Sentinel) -> None:
         before = sentinel.members().leader

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Callable, Collection, Sequence
 
 from impl.consensus.node.requests.pending import NotDone
-from impl.machine import Failure
 from impl.store.data.database import integer
 from impl.store.redis.clients.interfaces import Connection, SessionView
 from impl.store.redis.command_actions import Action, Read, Script, Unparsed, Write
@@ -20,7 +19,6 @@ _FIELDS = (
 )
 """The fields of CLIENT LIST, in Redis' order. Fields that a node lacks are 0."""
 _TYPES = (b"normal", b"pubsub", b"master", b"replica", b"slave")
-_NO_SUCH_CLIENT = Failure("ERR", "No such client")
 _UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
 
 
@@ -54,16 +52,16 @@ class ClientRegistry:
         if len(given) > 1:
             raise Refused(SYNTAX)
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
-            raise Refused(Failure("ERR", "Invalid client ID"))
+            raise Refused("Invalid client ID")
         return b"".join(self._line(c.session, c) for c in self._matching(given))
 
     def _matching(self, given: Options) -> list[Connection]:
         """Return the clients that pass all filters, oldest first."""
         kind = given.get(b"TYPE", [b""])[-1].lower()
         if kind and kind not in _TYPES:
-            raise Refused(Failure("ERR", f"Unknown client type '{shown(kind)}'"))
+            raise Refused(f"Unknown client type '{shown(kind)}'")
         if (user := given.get(b"USER", [b"default"])[-1]) != b"default":
-            raise Refused(Failure("ERR", f"No such user '{shown(user)}'"))
+            raise Refused(f"No such user '{shown(user)}'")
         age_s = number(given.get(b"MAXAGE", [b"0"])[-1])
 
         def matches(client: Connection) -> bool:
@@ -97,16 +95,15 @@ class ClientRegistry:
         """Handle ``CLIENT KILL ip:port``, or its form with filters, which spares the caller."""
         is_old = len(args) == 3
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
-            raise Refused(Failure("ERR", "client-id should be greater than 0"))
+            raise Refused("client-id should be greater than 0")
         skip_me = given.get(b"SKIPME", [b"no" if is_old else b"yes"])[-1].lower()
         if skip_me not in (b"yes", b"no"):
             raise Refused(SYNTAX)
         targets = self._matching({b"ADDR": [args[2]]} if is_old else given)
-        targets = [
-            client for client in targets if client.session is not requester or skip_me == b"no"
-        ]
+        if skip_me == b"yes":
+            targets = [client for client in targets if client.session is not requester]
         if is_old and not targets:
-            raise Refused(_NO_SUCH_CLIENT)
+            raise Refused("No such client")
         for client in targets:
             if client.session is requester:
                 client.close()  # after the reply is sent
@@ -118,8 +115,7 @@ class ClientRegistry:
         """Handle ``CLIENT UNBLOCK id [TIMEOUT | ERROR]``, which ends a client's XREAD."""
         wanted, mode = number(args[2]), b"".join(args[3:]).upper() or b"TIMEOUT"
         if mode not in (b"TIMEOUT", b"ERROR"):
-            text = "CLIENT UNBLOCK reason should be TIMEOUT or ERROR"
-            raise Refused(Failure("ERR", text))
+            raise Refused("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
         refusal = _UNBLOCKED if mode == b"ERROR" else None
         client = self.find(wanted)
         return int(client is not None and client.unblock(refusal))
@@ -130,11 +126,11 @@ class ClientRegistry:
         """Handle ``CLIENT PAUSE``. A second pause neither shortens nor weakens the first."""
         mode, timeout_ms = b"".join(args[3:]).upper() or b"ALL", integer(args[2])
         if mode not in (b"WRITE", b"ALL"):
-            raise Refused(Failure("ERR", "CLIENT PAUSE mode must be WRITE or ALL"))
+            raise Refused("CLIENT PAUSE mode must be WRITE or ALL")
         if timeout_ms is None:
-            raise Refused(Failure("ERR", "timeout is not an integer or out of range"))
+            raise Refused("timeout is not an integer or out of range")
         if timeout_ms < 0:
-            raise Refused(Failure("ERR", "timeout is negative"))
+            raise Refused("timeout is negative")
         if self._end is not None:
             self._end.cancel()
         loop, now = asyncio.get_running_loop(), self._now()

@@ -10,7 +10,7 @@ Clients that subscribe to ``+switch-master`` are notified when the leader change
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from impl.consensus.config.address import Address
@@ -45,6 +45,16 @@ class Members:
     """The members that cannot be reached, or have not been ready for a while."""
     has_quorum: bool = True
 
+    @property
+    def master(self) -> Address:
+        """The address that is reported as the master's."""
+        return self.leader or self.own
+
+    @property
+    def others_up(self) -> list[Address]:
+        """The other members that are not down."""
+        return [a for a in self.everyone if a != self.own and a not in self.down]
+
     def flags(self, address: Address, role: str) -> str:
         """Return a member's Sentinel flags: its role, with ``s_down`` if it is down."""
         return f"s_down,{role},disconnected" if address in self.down else role
@@ -54,112 +64,67 @@ class Sentinel:
     """Builds the replies to SENTINEL, ROLE and INFO replication."""
 
     def __init__(self, cluster: str, members: Callable[[], Members]) -> None:
-        self._names = (cluster.encode(), DEFAULT_NAME)
+        self._names = tuple(dict.fromkeys((cluster.encode(), DEFAULT_NAME)))
         self.members = members
 
     def answer(self, args: list[bytes]) -> object:
         """Handle ``SENTINEL subcommand ...``. The command table has validated the subcommand."""
-        match [args[1].upper(), *args[2:]]:
-            case [b"GET-MASTER-ADDR-BY-NAME", name]:
-                leader = self.members().leader
-                return _place(leader) if leader and name in self._names else None
-            case [b"MASTERS"]:
-                return [self._master(name) for name in dict.fromkeys(self._names)]
-            case [b"MASTER", name]:
-                self._require_known_name(name)
-                if self.members().leader is None:  # only an error makes node-redis move on
-                    raise Refused(Failure("ERR", "the master is down: ask the next sentinel"))
-                return self._master(name)
-            case [b"REPLICAS" | b"SLAVES", name]:
-                self._require_known_name(name)
-                return self._replicas()
-            case [b"SENTINELS", name]:
-                self._require_known_name(name)
-                members = self.members()
+        subcommand, members = args[1].upper(), self.members()
+        if subcommand == b"GET-MASTER-ADDR-BY-NAME":
+            return _place(members.leader) if members.leader and args[2] in self._names else None
+        if len(args) > 2 and args[2] not in self._names:
+            raise Refused("No such master with that name")
+        match subcommand:
+            case b"MASTERS":
+                return [_master(members, name) for name in self._names]
+            case b"MASTER":
+                if members.leader is None:  # only an error makes node-redis move on
+                    raise Refused("the master is down: ask the next sentinel")
+                return _master(members, args[2])
+            case b"REPLICAS" | b"SLAVES":
+                return [_replica(members, a) for a in members.everyone if a != members.leader]
+            case b"SENTINELS":
                 others = [a for a in members.everyone if a != members.own]
                 flagged = [_instance(a, members.flags(a, "sentinel")) for a in others]
                 return [{**other, b"voted-leader": b"?"} for other in flagged]
-            case [b"CKQUORUM", name]:
-                self._require_known_name(name)
-                members = self.members()
+            case b"CKQUORUM":
                 usable = len(members.everyone) - len(members.down)
                 text = f"{usable} usable Sentinels."
                 if not members.has_quorum or 2 * usable <= len(members.everyone):
                     raise Refused(Failure("NOQUORUM", f"{text} They are not a majority."))
                 return f"OK {text}"
-        return _number(self.members().own)  # MYID
+        return _number(members.own)  # MYID
 
     def role(self) -> list[object]:
         """Handle ROLE. The reply must agree with SENTINEL, because clients compare the two."""
         members = self.members()
-        if members.own != members.leader:
-            master, state = members.leader or members.own, b"connected"
-            if members.leader is None:
-                state = b"connect"
-            return [b"slave", _place(master)[0], master.port, state, 0]
-        others = [a for a in members.everyone if a != members.own and a not in members.down]
-        return [b"master", 0, [[*_place(address), b"0"] for address in others]]
+        if members.own == members.leader:
+            return [b"master", 0, [[*_place(address), b"0"] for address in members.others_up]]
+        state = b"connected" if members.leader else b"connect"
+        return [b"slave", members.master.host.encode(), members.master.port, state, 0]
 
     def replication(self) -> dict[str, object]:
         """Return the fields of INFO replication, which agree with ROLE."""
-        match self.role():
-            case [b"slave", bytes(host), port, state, _]:
-                link = "up" if state == b"connected" else "down"
-                return {
-                    "role": "slave",
-                    "master_host": host.decode(),
-                    "master_port": port,
-                    "master_link_status": link,
-                    "slave_read_only": 0,
-                    "connected_slaves": 0,
-                }
-            case [_, _, list(others)]:
-                rows = (
-                    f"ip={host.decode()},port={port.decode()},state=online,offset=0,lag=0"
-                    for host, port, _ in others
-                )
-                named = {f"slave{number}": row for number, row in enumerate(rows)}
-                return {"role": "master", "connected_slaves": len(others), **named}
-        raise AssertionError("the reply to ROLE is neither that of a master nor that of a replica")
-
-    def _require_known_name(self, name: bytes) -> None:
-        if name not in self._names:
-            raise Refused(Failure("ERR", "No such master with that name"))
-
-    def _master(self, name: bytes) -> Mapping[bytes, object]:
         members = self.members()
-        others = len(members.everyone) - 1
-        role = "master" if members.leader else "master,s_down,o_down"
-        return {
-            **_instance(members.leader or members.own, role),
-            b"name": name,
-            b"role-reported": b"master",
-            b"config-epoch": b"0",
-            b"num-slaves": b"%d" % others,
-            b"num-other-sentinels": b"%d" % others,
-            b"quorum": b"%d" % (len(members.everyone) // 2 + 1),
-        }
-
-    def _replicas(self) -> list[Mapping[bytes, object]]:
-        members = self.members()
-        host, port = _place(members.leader or members.own)
-        return [
-            {
-                **_instance(address, members.flags(address, "slave")),
-                b"role-reported": b"slave",
-                b"master-link-status": b"err" if address in members.down else b"ok",
-                b"master-host": host,
-                b"master-port": port,
-                b"slave-priority": b"100",
+        if members.own == members.leader:
+            rows = {
+                f"slave{number}": f"ip={each.host},port={each.port},state=online,offset=0,lag=0"
+                for number, each in enumerate(members.others_up)
             }
-            for address in members.everyone
-            if address != members.leader
-        ]
+            return {"role": "master", "connected_slaves": len(rows), **rows}
+        return {
+            "role": "slave",
+            "master_host": members.master.host,
+            "master_port": members.master.port,
+            "master_link_status": "up" if members.leader else "down",
+            "slave_read_only": 0,
+            "connected_slaves": 0,
+        }
 
     def switched(self, before: Address, now: Address) -> list[bytes]:
         """Return the messages that announce a leader change, one for each master name."""
         places = b" ".join((*_place(before), *_place(now)))
-        return [b"%b %b" % (name, places) for name in dict.fromkeys(self._names)]
+        return [b"%b %b" % (name, places) for name in self._names]
 
 
 def _place(address: Address) -> list[bytes]:
@@ -189,6 +154,31 @@ def _instance(address: Address, role: str) -> dict[bytes, object]:
     }
 
 
+def _master(members: Members, name: bytes) -> dict[bytes, object]:
+    others = len(members.everyone) - 1
+    return {
+        **_instance(members.master, "master" if members.leader else "master,s_down,o_down"),
+        b"name": name,
+        b"role-reported": b"master",
+        b"config-epoch": b"0",
+        b"num-slaves": b"%d" % others,
+        b"num-other-sentinels": b"%d" % others,
+        b"quorum": b"%d" % (len(members.everyone) // 2 + 1),
+    }
+
+
+def _replica(members: Members, address: Address) -> dict[bytes, object]:
+    host, port = _place(members.master)
+    return {
+        **_instance(address, members.flags(address, "slave")),
+        b"role-reported": b"slave",
+        b"master-link-status": b"err" if address in members.down else b"ok",
+        b"master-host": host,
+        b"master-port": port,
+        b"slave-priority": b"100",
+    }
+
+
 class Subscriptions:
     """The channels and patterns that one client subscribes to."""
 
@@ -211,25 +201,18 @@ class Subscriptions:
         kind = args[0].lower()
         is_pattern = kind.startswith(b"p")
         of = self._patterns if is_pattern else self._channels
-        if kind.endswith(b"unsubscribe"):
-            return self._leave(kind, of, args[1:])
-        if not all(word.startswith(_FIRST[is_pattern]) for word in args[1:]):
+        is_leaving = kind.endswith(b"unsubscribe")
+        if not is_leaving and not all(word.startswith(_FIRST[is_pattern]) for word in args[1:]):
             text = "only Sentinel's channels, such as +switch-master, can be subscribed to"
-            raise Refused(Failure("ERR", f"{text}: use XREAD to follow changes of keys"))
+            raise Refused(f"{text}: use XREAD to follow changes of keys")
         replies: list[list[object]] = []
-        for word in args[1:]:
-            if word not in of:
-                self.size += SUBSCRIPTION_COST + len(word)
-            of[word] = None
-            replies.append([kind, word, len(self)])
-        return replies
-
-    def _leave(self, kind: bytes, of: dict[bytes, None], args: list[bytes]) -> list[list[object]]:
-        replies: list[list[object]] = []
-        for word in args or list(of):
-            if word in of:
-                self.size -= SUBSCRIPTION_COST + len(word)
+        for word in args[1:] or list(of):
+            if is_leaving and word in of:
                 del of[word]
+                self.size -= SUBSCRIPTION_COST + len(word)
+            elif not is_leaving and word not in of:
+                of[word] = None
+                self.size += SUBSCRIPTION_COST + len(word)
             replies.append([kind, word, len(self)])
         return replies or [[kind, None, len(self)]]
 

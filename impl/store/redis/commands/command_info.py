@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, TypeAlias, TypeVar
 
-from impl.machine import Failure
 from impl.store.data.database import integer
 from impl.store.data.glob import matches
 from impl.store.redis.commands.data import SYNTAX, Command, Refused
@@ -53,7 +52,7 @@ def documented(known: Known, names: Sequence[bytes]) -> dict[bytes, object]:
 def listed(known: Known, args: list[bytes]) -> list[object]:
     """Handle COMMAND LIST and its filters."""
     each = every(known.values())
-    match [word.upper() for word in args[2:4]], args[4:]:
+    match [word.upper() for word in args[:2]], args[2:]:
         case [], []:
             return [command.name.encode() for command in each]
         case [b"FILTERBY", b"MODULE"], [_]:
@@ -92,11 +91,11 @@ def keys(known: Known, args: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
     """Handle COMMAND GETKEYSANDFLAGS: find a command's keys, and how it accesses them."""
     command = find(known, args)
     if command is None or command.subcommands:
-        raise Refused(Failure("ERR", "Invalid command specified"))
+        raise Refused("Invalid command specified")
     if not command.access:
-        raise Refused(Failure("ERR", "The command has no key arguments"))
+        raise Refused("The command has no key arguments")
     if not command.min_args <= len(args) <= command.max_args:
-        raise Refused(Failure("ERR", "Invalid number of arguments specified for command"))
+        raise Refused("Invalid number of arguments specified for command")
     if command.keys[0]:
         key_args = command.keys_in(args)
     elif "numkeys" in command.usage:

@@ -26,7 +26,6 @@ MANY = 1 << 30
 """The argument limit of a command that has no limit of its own."""
 
 SYNTAX = Failure("ERR", "syntax error")
-INVALID_CURSOR = Failure("ERR", "invalid cursor")
 
 _MAX_TIME_MS = (1 << 63) - 1
 _MAX_NOW_MS = 1 << 45
@@ -34,11 +33,11 @@ _MAX_NOW_MS = 1 << 45
 
 
 class Refused(Exception):
-    """The command is invalid whatever the data; ``failure`` is the reply."""
+    """The command is invalid whatever the data. ``failure`` is the reply; a text gets ERR."""
 
-    def __init__(self, failure: Failure) -> None:
-        super().__init__(str(failure))
-        self.failure = failure
+    def __init__(self, failure: Failure | str) -> None:
+        self.failure = Failure("ERR", failure) if isinstance(failure, str) else failure
+        super().__init__(str(self.failure))
 
 
 @dataclass(slots=True, eq=False)
@@ -166,18 +165,11 @@ def number(word: bytes) -> int:
     return value
 
 
-def _time(word: bytes, kind: str, unit: int, name: str) -> int:
+def _time(word: bytes, kind: str, unit: int, name: str, least: int = 1) -> int:
     """Parse a time (kind "at") or a duration ("in"), given in ``unit`` milliseconds."""
     time_ms = number(word) * unit
-    if not -_MAX_TIME_MS - 1 <= time_ms <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
-        raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
-    return time_ms
-
-
-def _positive_time(word: bytes, kind: str, unit: int, name: str) -> int:
-    time_ms = _time(word, kind, unit, name)
-    if time_ms <= 0:
-        raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
+    if not least <= time_ms <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
+        raise Refused(f"invalid expire time in '{name}' command")
     return time_ms
 
 
@@ -202,7 +194,7 @@ def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
     for option, arguments in given.items():
         if option in _EXPIRIES:
             kind, unit = _EXPIRIES[option]
-            return kind, _positive_time(arguments[-1], kind, unit, name) if unit else 0
+            return kind, _time(arguments[-1], kind, unit, name) if unit else 0
     return "none", 0
 
 
@@ -233,7 +225,7 @@ def _getex(args: list[bytes]) -> Operation:
 
 def _setex(unit: int) -> Convert:
     def operation(args: list[bytes]) -> Operation:
-        duration = _positive_time(args[2], "in", unit, _named(args).name)
+        duration = _time(args[2], "in", unit, _named(args).name)
         return "set_with", args[1], args[3], "", False, ("in", duration)
 
     return operation
@@ -243,7 +235,7 @@ def _incr(sign: int, *, takes_number: bool) -> Convert:
     def operation(args: list[bytes]) -> Operation:
         by = number(args[2]) if takes_number else 1
         if sign * by == 1 << 63:
-            raise Refused(Failure("ERR", "decrement would overflow"))
+            raise Refused("decrement would overflow")
         return "incr", args[1], sign * by
 
     return operation
@@ -254,14 +246,12 @@ def _expire(kind: str, unit: int) -> Convert:
         options = [word.upper() for word in args[3:]]
         for word, option in zip(args[3:], options, strict=True):
             if option not in (b"NX", b"XX", b"GT", b"LT"):
-                raise Refused(Failure("ERR", f"Unsupported option {shown(word)}"))
+                raise Refused(f"Unsupported option {shown(word)}")
         if b"NX" in options and len(set(options)) > 1:
-            text = "NX and XX, GT or LT options at the same time are not compatible"
-            raise Refused(Failure("ERR", text))
+            raise Refused("NX and XX, GT or LT options at the same time are not compatible")
         if {b"GT", b"LT"} <= set(options):
-            text = "GT and LT options at the same time are not compatible"
-            raise Refused(Failure("ERR", text))
-        time_ms = _time(args[2], kind, unit, _named(args).name)
+            raise Refused("GT and LT options at the same time are not compatible")
+        time_ms = _time(args[2], kind, unit, _named(args).name, least=-_MAX_TIME_MS - 1)
         # GT already implies XX, since a key without a TTL never passes it. LT does not.
         condition = next((o.decode() for o in (b"GT", b"LT", b"NX", b"XX") if o in options), "")
         if condition == "LT" and b"XX" in options:
@@ -282,7 +272,7 @@ def _pairs(name: str) -> Convert:
 
 def _scan(args: list[bytes]) -> Operation:
     if not args[1].isdigit() or len(args[1]) > 20:
-        raise Refused(INVALID_CURSOR)
+        raise Refused("invalid cursor")
     given = _named(args).given(args)
     count = number(given.get(b"COUNT", [b"10"])[-1])
     if count < 1:
@@ -323,7 +313,7 @@ def _getrange(args: list[bytes]) -> Operation:
 def _setrange(args: list[bytes]) -> Operation:
     offset = number(args[2])
     if offset < 0:
-        raise Refused(Failure("ERR", "offset is out of range"))
+        raise Refused("offset is out of range")
     return "setrange", args[1], offset, args[3]
 
 

@@ -10,7 +10,6 @@ from math import inf
 from time import time
 from typing import Any, NoReturn, TypeAlias
 
-from impl.machine import Failure
 from impl.store.data.database import KEY_BYTES, integer
 from impl.store.redis.clients.interfaces import SessionView
 from impl.store.redis.command_actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
@@ -55,9 +54,14 @@ def _derived(derive: Callable[[bytes], object]) -> Handler:
     )
 
 
+def _from_table(compute: Callable[[command_info.Known, list[bytes]], object]) -> Handler:
+    """Return the handler of a subcommand of COMMAND, which gets the arguments that follow it."""
+    return _deferred(lambda _, args: compute(KNOWN, args[2:]))
+
+
 def _refuse(text: str) -> Handler:
     def refuse(session: Session, args: list[bytes]) -> NoReturn:
-        raise Refused(Failure("ERR", text))
+        raise Refused(text)
 
     return refuse
 
@@ -133,8 +137,7 @@ def _track(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT TRACKING; see ``impl.store.redis.watching.tracking``."""
     given = session.latest.given(args)
     if b"REDIRECT" in given and session.registry.find(number(given[b"REDIRECT"][-1])) is None:
-        text = "The client ID you want redirect to does not exist"
-        raise Refused(Failure("ERR", text))
+        raise Refused("The client ID you want redirect to does not exist")
     session.tracking = None if b"OFF" in given else enabled(session.tracking, given)
     session.follows_caching = False
     return Local(OK)
@@ -142,27 +145,16 @@ def _track(session: Session, args: list[bytes]) -> Action:
 
 def _cache(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT CACHING, which is valid only in the modes OPTIN and OPTOUT."""
-    modes, text = (
-        {*(session.tracking.flags if session.tracking else ())} & {b"OPTIN", b"OPTOUT"},
-        "",
-    )
-    if not modes:
-        text = "can be called only when the client is in tracking mode with OPTIN or OPTOUT mode"
-        text += " enabled"
-    elif (b"YES" in session.latest.given(args)) != (b"OPTIN" in modes):
-        text = f"{args[2].decode().upper()} is only valid in the other mode of tracking"
-    if text:
-        raise Refused(Failure("ERR", f"CLIENT CACHING {text}"))
+    flags = session.tracking.flags if session.tracking else ()
+    if b"OPTIN" not in flags and b"OPTOUT" not in flags:
+        text = "when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
+        raise Refused(f"CLIENT CACHING can be called only {text}")
+    (choice,) = session.latest.given(args)
+    if (choice == b"YES") != (b"OPTIN" in flags):
+        text = f"{choice.decode()} is only valid in the other mode of tracking"
+        raise Refused(f"CLIENT CACHING {text}")
     session.follows_caching = True
     return Local(OK)
-
-
-def _redirection(session: Session) -> int:
-    """Handle CLIENT GETREDIR: return the client ID that gets this client's cache invalidations.
-
-    It is -1 if tracking is off, and 0 for the client itself.
-    """
-    return -1 if session.tracking is None else session.tracking.redirect
 
 
 def _tracking_info(session: Session, args: list[bytes]) -> object:
@@ -199,7 +191,7 @@ def is_master(session: SessionView, leads: bool, sentinel_client_hosts: Collecti
 def _sentinel_reply(session: Session, args: list[bytes]) -> object:
     """Handle SENTINEL and ROLE."""
     if session.sentinel is None:
-        raise Refused(Failure("ERR", "this node does not know the members' client addresses"))
+        raise Refused("this node does not know the members' client addresses")
     is_role = args[0].lower() == b"role"
     return session.sentinel.role() if is_role else session.sentinel.answer(args)
 
@@ -304,7 +296,7 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("client|caching (YES | NO)", _cache, "Track the next command's keys, or do not"),
     (
         "client|getredir",
-        _deferred(lambda s, _: _redirection(s)),
+        _deferred(lambda s, _: s.described()["redir"]),
         "The client that receives the invalidations",
     ),
     ("client|trackinginfo", _deferred(_tracking_info), "The tracking options"),
@@ -339,23 +331,15 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         "Refused",
     ),
     "loading,stale connection -",
-    ("command [subcommand]", _deferred(lambda *_: command_info.rows(KNOWN, ())), "All commands"),
+    ("command [subcommand]", _from_table(command_info.rows), "All commands"),
     ("command|count", _deferred(lambda *_: len(KNOWN)), "The number of commands"),
     (
         "command|list [FILTERBY (kind value)]",
-        _deferred(lambda _, w: command_info.listed(KNOWN, w)),
+        _from_table(command_info.listed),
         "The names of commands",
     ),
-    (
-        "command|info [name...]",
-        _deferred(lambda _, w: command_info.rows(KNOWN, w[2:])),
-        "About commands",
-    ),
-    (
-        "command|docs [name...]",
-        _deferred(lambda _, w: command_info.documented(KNOWN, w[2:])),
-        "Help text",
-    ),
+    ("command|info [name...]", _from_table(command_info.rows), "About commands"),
+    ("command|docs [name...]", _from_table(command_info.documented), "Help text"),
     ("command|getkeys command [arg...]", _deferred(_list_keys), "Get a command's keys"),
     ("command|getkeysandflags command [arg...]", _deferred(_list_keys), "Get keys and flags"),
     "noscript,loading,stale,fast,allow_busy transaction -",

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
 from math import inf
-from typing import assert_never, cast
+from typing import cast
 
 from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown
 from impl.machine import Result
@@ -106,8 +106,13 @@ class Pipeline:
             self._read(action, client, is_gone)
         elif isinstance(action, Script):
             self._script(action, running)
+        elif isinstance(action, Local):
+            self.replies = self._rendered(iter(()), services.query)
+            if action.follows:
+                services.announcer.add(client)
         else:
-            self._run(action, client)
+            services.commands["admin"] += 1
+            services.in_background(services.admin(action.args), self.reply)
 
     def _extend_logged(self, running: list[Action]) -> bool:
         """Add the commands that can share a log entry; return whether they must be prepared."""
@@ -161,19 +166,6 @@ class Pipeline:
             services.commands["read"] += 1
             self._stream_read = StreamRead(services, action, self.reply, self.fail)
             services.stream_queue.add(partial(services.reads.add, self._stream_read))
-
-    def _run(self, action: Local | Admin, client: Connection) -> None:
-        services = self._services
-        match action:
-            case Local():
-                self.replies = self._rendered(iter(()), services.query)
-                if action.follows:
-                    services.announcer.add(client)
-            case Admin():
-                services.commands["admin"] += 1
-                services.in_background(services.admin(action.args), self.reply)
-            case _:
-                assert_never(action)
 
     def _now(self, later: Unparsed) -> Action:
         action = self._session.now(later)
@@ -310,11 +302,7 @@ class Pipeline:
     @property
     def is_blocked(self) -> bool:
         """Whether an XREAD waits for a change."""
-        return (
-            self._stream_read is not None
-            and self._stream_read.blocks
-            and not self._stream_read.is_over
-        )
+        return self._stream_read is not None and self._stream_read.is_blocked
 
     def unblock(self, refusal: NotDone | None) -> bool:
         """End a blocked XREAD, with an error if one is given; return whether there was one."""

@@ -26,12 +26,10 @@ class ClientMemory:
 
         Return the bytes counted for this connection, which is 0 if it holds little.
         """
-        before = self._sizes.pop(close, 0)
-        if size <= UNCOUNTED:
-            size = 0
-        if size:
+        self.total -= self._sizes.pop(close, 0)
+        if size > UNCOUNTED:
             self._sizes[close] = size
-        self.total += size - before
+            self.total += size
         while self.total > self.limit:
             close_largest = max(self._sizes, key=self._sizes.__getitem__)
             self.total -= self._sizes.pop(close_largest)

@@ -197,9 +197,9 @@ class Scripts:
             raise Refused(wrong_number(name.decode()))
         count = number(args[2])
         if count > len(args) - 3:
-            raise _refused("Number of keys can't be greater than number of args")
+            raise Refused("Number of keys can't be greater than number of args")
         if count < 0:
-            raise _refused("Number of keys can't be negative")
+            raise Refused("Number of keys can't be negative")
         if name.startswith(b"evalsha"):
             if (cached := self._known.get(args[1].lower())) is None:
                 raise Refused(Failure("NOSCRIPT", "No matching script. Please use EVAL."))
@@ -252,17 +252,17 @@ def without_shebang(source: bytes) -> tuple[bytes, bool]:
         return source, False
     head, end, rest = source.partition(b"\n")
     if not end:
-        raise _refused("Invalid script shebang")
+        raise Refused("Invalid script shebang")
     engine, *options = head.split()
     if engine != b"#!lua":
-        raise _refused(f"Unexpected engine in script shebang: {shown(engine)}")
+        raise Refused(f"Unexpected engine in script shebang: {shown(engine)}")
     flags: set[bytes] = set()
     for option in options:
         if not option.startswith(b"flags="):
-            raise _refused(f"Unknown lua shebang option: {shown(option)}")
+            raise Refused(f"Unknown lua shebang option: {shown(option)}")
         flags |= set(option.removeprefix(b"flags=").split(b",")) - {b""}
     if unknown := flags - FLAGS:
-        raise _refused(f"Unexpected flag in script shebang: {shown(min(unknown))}")
+        raise Refused(f"Unexpected flag in script shebang: {shown(min(unknown))}")
     return end + rest, b"no-writes" in flags  # keep the newline, to preserve line numbers
 
 
@@ -303,7 +303,3 @@ async def reply_of(action: Script, job: Job, result: Result) -> Result:
 
 def _done(result: Any) -> Done:
     return Done([result], Index(0))
-
-
-def _refused(text: str) -> Refused:
-    return Refused(Failure("ERR", text))

@@ -20,8 +20,6 @@ from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import SYNTAX, Operation, Refused, number, within
 
 STREAM = b"watch:"
-_ONLY_STREAMS = Failure("ERR", "only streams can be read, which are named watch:PREFIX")
-_INVALID_ID = Failure("ERR", "Invalid stream ID specified as stream command argument")
 
 Change: TypeAlias = tuple[int, int, bytes, bytes | None]
 
@@ -72,7 +70,7 @@ def parse(database: int, args: list[bytes]) -> Xread:
             count = value
         elif option == b"BLOCK":
             if value < 0:
-                raise Refused(Failure("ERR", "timeout is negative"))
+                raise Refused("timeout is negative")
             block_ms = value
         at += 2
     if at >= len(args) or args[at].upper() != b"STREAMS":
@@ -80,10 +78,10 @@ def parse(database: int, args: list[bytes]) -> Xread:
     rest = args[at + 1 :]
     if not rest or len(rest) % 2:
         text = "for each stream key an ID or '$' must be specified."
-        raise Refused(Failure("ERR", f"Unbalanced 'xread' list of streams: {text}"))
+        raise Refused(f"Unbalanced 'xread' list of streams: {text}")
     half = len(rest) // 2
     if not all(stream.startswith(STREAM) for stream in rest[:half]):
-        raise Refused(_ONLY_STREAMS)
+        raise Refused("only streams can be read, which are named watch:PREFIX")
     cursors = [Cursor(s, _position(p)) for s, p in zip(rest[:half], rest[half:], strict=True)]
     return Xread(database, cursors, count, block_ms)
 
@@ -94,7 +92,7 @@ def _position(word: bytes) -> Position | None:
     revision, dash, rank = word.partition(b"-")
     first, second = integer(revision), integer(rank) if dash else ALL
     if first is None or second is None or first < 0 or second < 0:
-        raise Refused(_INVALID_ID)
+        raise Refused("Invalid stream ID specified as stream command argument")
     return first, second
 
 

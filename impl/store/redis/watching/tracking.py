@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from impl.machine import Failure
 from impl.store.redis.commands.data import Refused, number
 from impl.store.redis.commands.syntax import Options
 
@@ -31,15 +30,12 @@ class Tracking:
 
 def enabled(before: Tracking | None, given: Options) -> Tracking:
     """Return the options after ``CLIENT TRACKING ON``, which adds prefixes. Raise ``Refused``."""
-    modes, problem = [mode for mode in MODES if mode in given], ""
     if b"PREFIX" in given and b"BCAST" not in given:
-        problem = "PREFIX option requires BCAST mode to be enabled"
-    elif len(modes) > 1:
-        problem = "only one of BCAST, OPTIN and OPTOUT can be given"
-    elif before is not None and (b"BCAST" in before.flags) != (b"BCAST" in given):
-        problem = "turn tracking off before you switch BCAST on or off"
-    if problem:
-        raise Refused(Failure("ERR", problem))
+        raise Refused("PREFIX option requires BCAST mode to be enabled")
+    if sum(mode in given for mode in MODES) > 1:
+        raise Refused("only one of BCAST, OPTIN and OPTOUT can be given")
+    if before is not None and (b"BCAST" in before.flags) != (b"BCAST" in given):
+        raise Refused("turn tracking off before you switch BCAST on or off")
     prefixes = *(before.prefixes if before else ()), *given.get(b"PREFIX", [b""])
     flags = tuple(flag for flag in (*MODES, b"NOLOOP") if flag in given)
     return Tracking(flags, (*dict.fromkeys(prefixes),), number(given.get(b"REDIRECT", [b"0"])[-1]))

@@ -23,7 +23,7 @@ class StreamRead:
 
     def __post_init__(self) -> None:
         self.is_over = False
-        self.blocks = self.action.xread.block_ms is not None
+        self.is_blocked = self.action.xread.block_ms is not None
         self._timer: asyncio.TimerHandle | None = None
         self._stop_watching: Callable[[], None] = lambda: None
 
@@ -36,7 +36,7 @@ class StreamRead:
             return
         xread = self.action.xread
         reply = self.action.take(self.services.query(self.action.query))
-        if reply is not None or not self.blocks:
+        if reply is not None or not self.is_blocked:
             self._end()
             self.on_reply(reply or self.action.nothing())
             return
@@ -48,7 +48,7 @@ class StreamRead:
 
     def time_out(self) -> None:
         """Stop blocking, as at a timeout."""
-        if self.blocks and not self.is_over:
+        if self.is_blocked:
             self._end()
             self.on_reply(self.action.nothing())
 
@@ -59,7 +59,7 @@ class StreamRead:
             self.on_failure(outcome)
 
     def _end(self) -> None:
-        self.is_over = True
+        self.is_over, self.is_blocked = True, False
         self._stop_watching()
         if self._timer is not None:
             self._timer.cancel()
