@@ -24,7 +24,7 @@ from typing import Self, TypeVar, cast
 import hiredis
 
 from impl.client.connection import Connection, Word, encode, split_address
-from impl.client.failover import FIRST_PAUSE_S, LONGEST_PAUSE_S, Failover
+from impl.client.failover import FIRST_PAUSE_S, LONGEST_PAUSE_S, Failover, now
 from impl.client.leases import ClientLeases
 from impl.errors import ClientError, CommandFailed, Unavailable
 from impl.locks import LeaseStore, Locks
@@ -103,7 +103,6 @@ class Client(Locks):
         self._session: _Session | None = None
         self._opening = asyncio.Lock()
         self._outstanding = asyncio.Semaphore(MAX_OUTSTANDING)
-        self._is_closed = False
 
     async def __aenter__(self) -> Self:
         """Return the client, which connects on first use."""
@@ -118,13 +117,12 @@ class Client(Locks):
 
     def close(self) -> None:
         """Close the connection; pending requests fail with an exception."""
-        self._is_closed = True
         self._failover.close()
 
     @property
     def is_closed(self) -> bool:
         """Whether ``close`` was called, or ``async with`` has ended."""
-        return self._is_closed
+        return self._failover.is_closed
 
     def _lease_store(self) -> LeaseStore:
         return ClientLeases(self)
@@ -205,13 +203,13 @@ class Client(Locks):
         ``Unavailable`` if conflicts continue until the timeout, and ``CommandFailed`` as
         ``Transaction.commit`` does.
         """
-        deadline = self._deadline()
+        deadline = now() + self._timeout_s
         while True:
             transaction = Transaction(self)
             result = await change(transaction)
             if await transaction.commit():
                 return result
-            if self._now() > deadline:
+            if now() > deadline:
                 raise Unavailable(
                     "the transaction timed out: other clients kept changing the keys that it read"
                 )
@@ -225,7 +223,7 @@ class Client(Locks):
         """
         stream = b"watch:" + (prefix if isinstance(prefix, bytes) else str(prefix).encode())
         if position == "$":  # so that nothing is missed if the first attempt fails
-            position = await self._now_position()
+            position = str(await self.read("REVISION"))
 
         async def poll(connection: Connection) -> tuple[object, object]:
             words = ("XREAD", "COUNT", 256, "BLOCK", 1000, "STREAMS", stream, position)
@@ -235,7 +233,7 @@ class Client(Locks):
             return revision, reply
 
         with closing(self._new_failover()) as failover:  # a blocking read needs its own connection
-            while not self._is_closed:
+            while not self.is_closed:
                 try:
                     revision, reply = await failover.run(poll, extra_s=1)
                 except Unavailable:
@@ -249,17 +247,7 @@ class Client(Locks):
                     position = change.position
                     yield change
 
-    async def _now_position(self) -> str:
-        revision = await self.read("REVISION")
-        return f"{revision}"
-
     # --- Attempts -------------------------------------------------------------------------------
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
-
-    def _deadline(self) -> float:
-        return self._now() + self._timeout_s
 
     async def _once(self, request: _Request) -> object:
         """Execute a write exactly once, by retrying it under one session and serial number.
@@ -267,7 +255,7 @@ class Client(Locks):
         ``request`` encodes the write, given the ``SESSION CALL`` prefix.
         """
         async with self._outstanding:
-            deadline, pause_s = self._deadline(), FIRST_PAUSE_S
+            deadline, pause_s = now() + self._timeout_s, FIRST_PAUSE_S
             while True:
                 session = await self._opened()
                 serial = session.begin()
@@ -281,7 +269,7 @@ class Client(Locks):
                         self._session = None
                 finally:
                     session.end(serial)
-                if self._now() >= deadline:
+                if now() >= deadline:
                     raise Unavailable("the write timed out: other clients evicted its session")
                 # In a full session table, clients that retry at once keep evicting each other.
                 await asyncio.sleep(random.uniform(0, pause_s))

@@ -142,9 +142,9 @@ class Failover:
         than usual. A write that is not repeatable is sent again only if it was certainly not
         executed. Raises ``CommandFailed``, ``Unavailable``, or for a write ``OutcomeUnknown``.
         """
-        deadline = _now() + (inf if self.timeout_s is None else self.timeout_s)
+        deadline = now() + (inf if self.timeout_s is None else self.timeout_s)
         failures, pause_s = _Failures(is_write), FIRST_PAUSE_S
-        while not self.is_closed and (left_s := deadline - _now()) > 0:
+        while not self.is_closed and (left_s := deadline - now()) > 0:
             if not (addresses := self._to_try(failures)):
                 break
             connection, was_sent = None, False
@@ -152,7 +152,7 @@ class Failover:
                 async with asyncio.timeout(min(left_s, self._attempt_s)) as limit:
                     connection = await self._connected(addresses, failures.causes)
                     if extra_s:
-                        limit.reschedule(_now() + self._attempt_s + extra_s)
+                        limit.reschedule(now() + self._attempt_s + extra_s)
                     was_sent = connection.is_open
                     return await attempt(connection)
             except OSError as error:
@@ -168,7 +168,7 @@ class Failover:
             if failures.uncertainty and not is_repeatable:
                 break
             if self.timeout_s is not None:
-                await asyncio.sleep(min(random.uniform(0, pause_s), max(0, deadline - _now())))
+                await asyncio.sleep(min(random.uniform(0, pause_s), max(0, deadline - now())))
                 pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         raise failures.outcome(is_closed=self.is_closed)
 
@@ -186,10 +186,10 @@ class Failover:
         connection.close()
 
     def _avoid(self, address: str) -> None:
-        self._avoided[address] = _now() + AVOID_S
+        self._avoided[address] = now() + AVOID_S
 
     def _is_avoided(self, address: str) -> bool:
-        return address in self._avoided and self._avoided[address] > _now()
+        return address in self._avoided and self._avoided[address] > now()
 
     def _by_preference(self) -> list[str]:
         return sorted(self._addresses, key=self._is_avoided) if self._avoided else self._addresses
@@ -267,5 +267,6 @@ class Failover:
             raise
 
 
-def _now() -> float:
+def now() -> float:
+    """Return the time of the event loop."""
     return asyncio.get_running_loop().time()

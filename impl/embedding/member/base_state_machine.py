@@ -118,12 +118,11 @@ class Application(ABC):
         return self.size <= self.max_bytes < (self.size + self.unchecked_bytes) / OVERSHOOT
 
     @abstractmethod
-    def _execute(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
-        """Apply commands. An exception stops this member."""
+    def _execute(self, time_ms: int, commands: Sequence[bytes], refusal: str = "") -> list[Result]:
+        """Apply commands; with a ``refusal``, answer with that, without running the user's code.
 
-    @abstractmethod
-    def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
-        """Answer commands with a reason, without running the user's code."""
+        An exception stops this member.
+        """
 
     @abstractmethod
     def _chunks(self) -> Iterator[bytes]:
@@ -163,8 +162,7 @@ class Application(ABC):
             return []
         index, run = self.entry_index(), self.environment.new_context().run
         if index in self.skipped:
-            reason = f"log entry {index} is in skip_entries"
-            return run(self._skip, time_ms, commands, reason)
+            return run(self._execute, time_ms, commands, f"log entry {index} is in skip_entries")
         try:
             if self.marker is None or index > self.marker.last_index:
                 return run(self._execute, time_ms, commands)

@@ -14,14 +14,7 @@ import msgspec
 
 from impl.consensus.storage.application_marker import REPLICA
 from impl.embedding.member.base_state_machine import Application, Digest, describe, is_local
-from impl.machine import (
-    Failure,
-    Result,
-    StateMachine,
-    decided,
-    decode_result,
-    machine_time_ms,
-)
+from impl.machine import Failure, Result, StateMachine, decided, decode_result, machine_time_ms
 
 log = logging.getLogger("impl.embedding.guarded_machine")
 
@@ -72,10 +65,9 @@ class GuardedMachine(Application):
         with suppress(TypeError):  # it has slots, and no weak references
             applied_to[id(self._machine)] = self._machine
 
-    def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
-        return [Failure(RAISED, reason) for _ in commands]
-
-    def _execute(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
+    def _execute(self, time_ms: int, commands: Sequence[bytes], refusal: str = "") -> list[Result]:
+        if refusal:
+            return [Failure(RAISED, refusal) for _ in commands]
         self.unchecked_bytes += 1 + sum(map(len, commands))
         if not self._has_run:
             self._note_use()

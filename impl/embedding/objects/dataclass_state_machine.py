@@ -126,9 +126,6 @@ class ObjectMachine(Application):
         announced = coordination.commands.values()
         self.environment.adopt([each[SETTINGS] for each in announced if SETTINGS in each])
 
-    def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
-        return self._execute(time_ms, commands, reason)
-
     def _execute(self, time_ms: int, commands: Sequence[bytes], refusal: str = "") -> list[Result]:
         self.time_ms = max(self.time_ms, time_ms)
         NOW_MS.set(self.time_ms)  # in the context of this entry

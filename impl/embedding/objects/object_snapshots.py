@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Set
+from collections.abc import Generator, Set
 from typing import Any
 
 import msgspec
@@ -69,16 +69,12 @@ def read(schema: Schema, head: Head, fields: Fields) -> Generator[None, None, An
             )
     state = schema.kind()
     for name in filter(fields.__contains__, schema.fields):
-        yield from _read_field(schema, state, name, fields[name])
+        try:
+            steps = unpack_in_steps(schema.fields[name], with_deep_stack(parse, fields[name]))
+            object.__setattr__(state, name, (yield from steps))
+        except Unreadable as error:
+            raise LookupError(
+                f"{schema.name}.{name} had another type when the snapshot was taken "
+                f"({error.reason}): run that version"
+            ) from None
     return state
-
-
-def _read_field(schema: Schema, state: object, name: str, data: msgspec.Raw) -> Iterator[None]:
-    try:
-        value = yield from unpack_in_steps(schema.fields[name], with_deep_stack(parse, data))
-    except Unreadable as error:
-        raise LookupError(
-            f"{schema.name}.{name} had another type when the snapshot was taken ({error.reason}): "
-            "run that version"
-        ) from None
-    object.__setattr__(state, name, value)

@@ -242,14 +242,13 @@ async def _leader(access: ClusterAccess) -> Address:
     return Address.parse(answer.decode())
 
 
-async def _connect(access: ClusterAccess, address: Address, load: Load) -> BenchClient:
+async def _connect(access: ClusterAccess, address: Address, load: Load) -> None:
     try:
         async with asyncio.timeout(access.timeout_s):
             client = await BenchClient.open(str(address), access.tls)
         client.begin(load)
-    except (OSError, TimeoutError) as error:
+    except OSError as error:
         raise NotReached(f"{address}: {why_unreachable(error)}") from None
-    return client
 
 
 def _row(kind: str, latencies: list[float], clients: int, seconds: float) -> Row:

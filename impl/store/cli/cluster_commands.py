@@ -329,14 +329,10 @@ async def _watch_once(stream: bytes, after: str, node: Connection) -> tuple[str,
     for _, entries in reply or ():
         for revision, fields in entries:
             after = revision.decode()
-            change = dict(zip(fields[::2], fields[1::2], strict=True))
-            line = {name.decode(): _text(value) for name, value in change.items()}
+            texts = [field.decode("utf-8", "backslashreplace") for field in fields]
+            line = dict(zip(texts[::2], texts[1::2], strict=True))
             lines.append(json.dumps({"revision": after, **line}))
     return after if reply else now, lines  # skip past other keys' changes, which may be many
-
-
-def _text(data: bytes) -> str:
-    return data.decode("utf-8", "backslashreplace")
 
 
 # --- The log ------------------------------------------------------------------------------------

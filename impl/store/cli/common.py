@@ -12,9 +12,9 @@ import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from functools import reduce, wraps
+from functools import wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -89,12 +89,9 @@ def exit_codes() -> Iterator[None]:
     try:
         yield
     except errors.OutcomeUnknown as error:
-        hint = (
-            ""
-            if str(error).startswith("UNKNOWN")
-            else "; the command may or may not have taken effect"
-        )
-        raise OutcomeUnknown(f"{error}{hint}") from None
+        if str(error).startswith("UNKNOWN"):
+            raise OutcomeUnknown(str(error)) from None
+        raise OutcomeUnknown(f"{error}; the command may or may not have taken effect") from None
     except errors.Unavailable as error:
         is_refusal = str(error).startswith(("DISKFULL", "TRYAGAIN", "LOADING"))
         raise (Refused if is_refusal else NotReached)(str(error)) from None
@@ -168,12 +165,39 @@ def _cell(value: object) -> str:
 
 # --- Options that commands share ----------------------------------------------------------------
 
-Command = TypeVar("Command", bound=Callable[..., object])
+output_options = click.option(
+    "-w",
+    "--write-out",
+    "form",
+    type=click.Choice(["table", "json", "simple"]),
+    default="table",
+    show_default=True,
+    help="Output format.",
+)
 
 
 def connection_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options for reaching a cluster, which the command gets as ``access``."""
 
+    @click.option(
+        "--endpoints",
+        default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003",
+        show_default=True,
+        envvar="RAFTCTL_ENDPOINTS",
+        show_envvar=True,
+        help="Client addresses of some nodes, HOST:PORT,...",
+    )
+    @_file_option("cacert", "Use TLS; trust this CA.")
+    @_file_option("cert", "Client certificate (PEM).")
+    @_file_option("key", "Private key of the client certificate.")
+    @_file_option("password-file", "File with the password for AUTH.")
+    @click.option(
+        "--timeout",
+        type=click.FloatRange(min=0, min_open=True),
+        default=8.0,
+        show_default=True,
+        help="Seconds to wait for a reply; by default a node times out after 5.",
+    )
     @wraps(command)
     def with_access(
         *,
@@ -195,7 +219,14 @@ def connection_options(command: Callable[..., None]) -> Callable[..., None]:
             )
         command(access=access, **others)
 
-    return reduce(lambda found, option: option(found), reversed(_ACCESS), with_access)
+    return with_access
+
+
+def _file_option(name: str, text: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    kind = click.Path(exists=True, dir_okay=False, path_type=Path)
+    known = name.replace("-", "_")
+    variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a conflict with a KEY argument
+    return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=text)
 
 
 def _password_in(file: Path) -> bytes:
@@ -212,49 +243,6 @@ def usage(of: str = "") -> Iterator[None]:
         yield
     except (ConfigError, ValueError) as error:
         raise click.UsageError(f"{of}: {error}" if of else str(error)) from None
-
-
-def output_options(command: Command) -> Command:
-    """Add ``-w``, which the command gets as ``form``."""
-    return click.option(
-        "-w",
-        "--write-out",
-        "form",
-        type=click.Choice(["table", "json", "simple"]),
-        default="table",
-        show_default=True,
-        help="Output format.",
-    )(command)
-
-
-def _file_option(name: str, help_text: str) -> Callable[[Any], Any]:
-    kind = click.Path(exists=True, dir_okay=False, path_type=Path)
-    known = name.replace("-", "_")
-    variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a conflict with a KEY argument
-    return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=help_text)
-
-
-_ACCESS: tuple[Callable[[Any], Any], ...] = (
-    click.option(
-        "--endpoints",
-        default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003",
-        show_default=True,
-        envvar="RAFTCTL_ENDPOINTS",
-        show_envvar=True,
-        help="Client addresses of some nodes, HOST:PORT,...",
-    ),
-    _file_option("cacert", "Use TLS; trust this CA."),
-    _file_option("cert", "Client certificate (PEM)."),
-    _file_option("key", "Private key of the client certificate."),
-    _file_option("password-file", "File with the password for AUTH."),
-    click.option(
-        "--timeout",
-        type=click.FloatRange(min=0, min_open=True),
-        default=8.0,
-        show_default=True,
-        help="Seconds to wait for a reply; by default a node times out after 5.",
-    ),
-)
 
 
 def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext | None:

@@ -222,11 +222,9 @@ def cluster_up(size: int | None, data_dir: Path, port: int, record: bool) -> Non
     """
     try:
         cluster = LocalCluster.open(data_dir, size=size, port=port)
-    except DirectoryInUse as error:
-        raise click.ClickException(str(error)) from error
     except OSError as error:
         raise click.ClickException(f"{data_dir}: {error.strerror or error}") from error
-    except ValueError as error:
+    except (DirectoryInUse, ValueError) as error:
         raise click.ClickException(str(error)) from error
     cluster.record = record
     members = [f"n{i}" for i in cluster.ports if i not in cluster.removed]

@@ -80,36 +80,32 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         """Serve the page and its data."""
         if not self._is_ours():
-            self._send(
-                HTTPStatus.FORBIDDEN, "text/plain", "cross-origin requests are not allowed\n"
-            )
+            self._send(HTTPStatus.FORBIDDEN, "cross-origin requests are not allowed\n")
         elif self.path == "/":
-            self._send(HTTPStatus.OK, "text/html", PAGE.read_text(encoding="utf-8"))
+            self._send(HTTPStatus.OK, PAGE.read_text(encoding="utf-8"), "text/html")
         elif self.path == "/overview":
-            self._send(HTTPStatus.OK, "application/json", json.dumps(self.server.overview()))
+            self._send(HTTPStatus.OK, json.dumps(self.server.overview()), "application/json")
         else:
-            self._send(HTTPStatus.NOT_FOUND, "text/plain", "there is no such page\n")
+            self._send(HTTPStatus.NOT_FOUND, "there is no such page\n")
 
     def do_POST(self) -> None:
         """Handle a button, as in ``/nodes/2/pause``."""
         _, _, member, action = (*unquote(self.path).split("/"), "", "", "")[:4]
         if not self._is_ours() or "Origin" not in self.headers:
-            self._send(
-                HTTPStatus.FORBIDDEN, "text/plain", "cross-origin requests are not allowed\n"
-            )
+            self._send(HTTPStatus.FORBIDDEN, "cross-origin requests are not allowed\n")
         elif action in self.server.actions and member in map(str, self.server.nodes):
             self.server.faults[int(member)] = action
             self.server.actions[action](int(member))
-            self._send(HTTPStatus.OK, "text/plain", "done\n")
+            self._send(HTTPStatus.OK, "done\n")
         else:
-            self._send(HTTPStatus.NOT_FOUND, "text/plain", "there is no such button\n")
+            self._send(HTTPStatus.NOT_FOUND, "there is no such button\n")
 
     def _is_ours(self) -> bool:
         """Return whether the request comes from this page, and not from another site."""
         origin = self.headers.get("Origin", "http://" + self.headers.get("Host", ""))
         return {self.headers.get("Host"), origin.removeprefix("http://")} <= self.server.hosts
 
-    def _send(self, status: HTTPStatus, kind: str, text: str) -> None:
+    def _send(self, status: HTTPStatus, text: str, kind: str = "text/plain") -> None:
         body = text.encode()
         self.send_response(status)
         self.send_header("Content-Type", f"{kind}; charset=utf-8")

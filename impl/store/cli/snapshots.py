@@ -212,16 +212,8 @@ def restore_command(
         name = parse_cluster(cluster)
     with _file_errors():
         restore(saved, cluster=name, members=listed, directories=wanted)
-    rows = [
-        {
-            "cluster": name,
-            "node": member,
-            "data_dir": str(directory),
-            "index": saved.about.index,
-            "keys": saved.about.keys,
-        }
-        for member, directory in wanted.items()
-    ]
+    state = {"index": saved.about.index, "keys": saved.about.keys}
+    rows = [{"cluster": name, "node": n, "data_dir": str(wanted[n]), **state} for n in wanted]
     show(rows, form)
 
 
@@ -234,9 +226,8 @@ def _directories(given: Sequence[str], members: dict[ServerId, Address]) -> dict
         member = parse_member(number)
         if member not in members:
             raise ConfigError(f"n{member} is not among --members")
-        if member in directories or Path(directory).resolve() in {
-            d.resolve() for d in directories.values()
-        }:
+        taken = {each.resolve() for each in directories.values()}
+        if member in directories or Path(directory).resolve() in taken:
             raise ConfigError(f"{text!r}: each member needs one directory of its own")
         directories[member] = Path(directory)
     return directories

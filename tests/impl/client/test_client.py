@@ -370,7 +370,7 @@ def test_watch_delivers_every_change_exactly_once_despite_faults(
         async with cluster() as made, Client(made.addresses, timeout_s=20) as client:
             for number in range(before):
                 await client.set("old", number)
-            changes = client.watch("k", await client._now_position())
+            changes = client.watch("k", str(await client.read("REVISION")))
             made.faults = faults[::-1]
 
             async def write() -> None:
