@@ -223,9 +223,9 @@ def test_large_writes_are_admitted_in_order_within_a_byte_budget() -> None:
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
         queue.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
     assert begun == ["a"], "a write that exceeds the budget runs alone"
-    queue.end(3 * MAX_IN_FLIGHT // 2)
+    queue.end(3 * MAX_IN_FLIGHT // 2, is_done=True)
     assert begun == ["a", "b", "c"]
-    queue.end(MAX_IN_FLIGHT // 2)
+    queue.end(MAX_IN_FLIGHT // 2, is_done=True)
     assert begun == ["a", "b", "c", "d"]
 
 
