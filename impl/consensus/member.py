@@ -7,6 +7,7 @@ and passes it the requests of its clients.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -47,6 +48,8 @@ from spec.quorum import members
 from spec.raft import SERVER
 from spec.recovery.identity import as_identified
 from spec.state import Configuration
+
+log = logging.getLogger("impl.faults")
 
 TICK_S = 0.25
 """How often a member checks its health, its files, its evidence, and the configuration."""
@@ -179,6 +182,7 @@ class Member:
 
         def ended(task: asyncio.Task[None]) -> None:
             if not task.cancelled():
+                log.error("a background task has ended", exc_info=task.exception())
                 self._on_failure(f"an internal error: {task.exception()!r}")
 
         self._tasks.append(asyncio.create_task(work))

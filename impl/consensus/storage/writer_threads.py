@@ -152,6 +152,8 @@ class DiskThread:
         """Try again while the disk is full: nothing was written, and no message relies on it."""
         if self._is_closed:
             return
+        if not isinstance(error, StorageError):
+            log.error("a write has raised an unexpected exception", exc_info=error)
         if not isinstance(error, DiskFull):
             self._failed(f"cannot write: {error}")
             return

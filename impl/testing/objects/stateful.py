@@ -7,20 +7,18 @@ bugs. Then a few run on a simulated cluster with faults, and a plain object is t
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
-from functools import cached_property, partial, wraps
+from functools import cached_property, partial
 from random import Random
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar, Generic, Self, TypeVar
 
-from hypothesis import HealthCheck, Phase, reject, settings
+from hypothesis import reject, settings
 from hypothesis import strategies as st
-from hypothesis.errors import FailedHealthCheck, Unsatisfiable
+from hypothesis.errors import DidNotReproduce, FailedHealthCheck, Unsatisfiable
 from hypothesis.stateful import (
-    RuleBasedStateMachine,
     invariant,
     precondition,
     rule,
@@ -45,6 +43,8 @@ from impl.testing.objects.plain_objects import (
     schema_of,
 )
 from impl.testing.objects.simulation import Simulation
+from impl.testing.running.internals import decorate_like
+from impl.testing.running.recording import RecordingMachine, one_printed_test
 
 S = TypeVar("S")
 Raises = type[Exception] | tuple[type[Exception], ...]
@@ -77,7 +77,7 @@ class _Coverage:
             )
 
 
-class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
+class ObjectStateMachine(RecordingMachine, Generic[S]):
     """Three simulated members, of which one at a time crashes or is partitioned off.
 
     A subclass takes the arguments of ``state_machine`` as keywords:
@@ -87,7 +87,8 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
     kind: ClassVar[type]
     _command_names: ClassVar[tuple[str, ...]] = ()
     _coverage: ClassVar[_Coverage] = _Coverage({})
-    _has_cluster: ClassVar[bool] = True
+    _has_cluster = True
+    _DEFAULTS: ClassVar[dict[str, Any]] = {**RecordingMachine._DEFAULTS, "max_examples": EXAMPLES}
 
     def __init_subclass__(
         cls,
@@ -106,12 +107,33 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         if check is not None:
             _add(cls, _invariant(check))
         cls._reset_coverage()
-        _configure_test_case(cls)
 
     @classmethod
     def _reset_coverage(cls) -> _Coverage:
         cls._coverage = _Coverage(dict.fromkeys(cls._command_names, "never called"))
         return cls._coverage
+
+    @classmethod
+    def _run_test(cls, chosen: settings) -> None:
+        """Run both phases, and fail if a command has never succeeded."""
+        coverage = cls._reset_coverage()
+        coverage.is_checked_in_teardown = False
+        many = settings(chosen, max_examples=PLAIN_EXAMPLES * chosen.max_examples)
+        plain: Any = partial(cls.on_plain_object)
+        plain.__name__ = f"{cls.__name__} on a plain object"  # its key in the example database
+        decorate_like(plain, cls)
+        with one_printed_test():
+            with suppress(Unsatisfiable, DidNotReproduce):  # they need the cluster
+                run_state_machine_as_test(plain, settings=many)
+            run_state_machine_as_test(cls, settings=chosen)
+        coverage.check()
+
+    @classmethod
+    def on_plain_object(cls) -> Self:
+        """Return a machine that calls the commands without a cluster, as the first phase does."""
+        machine = cls()
+        machine._has_cluster, machine._factory = False, "on_plain_object"
+        return machine
 
     def __init__(self) -> None:
         super().__init__()
@@ -150,7 +172,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
 
     def teardown(self) -> None:
         """Stop the cluster; after the last example, fail if a command has never succeeded."""
-        coverage, error = self._coverage, sys.exception()
+        coverage, error = self._coverage, self._failure
         with self._stack:
             if error is None and "_cluster" in vars(self) and self._is_predictable:
                 self._check_after_restarts()
@@ -333,32 +355,6 @@ def state_machine(
     """
     options = {"arguments": arguments, "check": check, "raises": raises, "upgrade": upgrade}
     return type(f"{kind.__name__}Machine", (ObjectStateMachine,), {}, kind=kind, **options)
-
-
-def _configure_test_case(machine: type[Machine]) -> None:
-    """Give ``TestCase`` its settings and its two phases; it fails if a command never succeeds."""
-    case: Any = machine.TestCase
-    run_on_cluster = case.runTest
-
-    def run(self: Any) -> None:
-        plain: Any = type(machine.__name__, (machine,), {"_has_cluster": False})
-        coverage = plain._coverage = machine._reset_coverage()
-        coverage.is_checked_in_teardown = False
-        many = settings(self.settings, max_examples=PLAIN_EXAMPLES * self.settings.max_examples)
-        with suppress(Unsatisfiable):  # every example needs the simulation
-            run_state_machine_as_test(plain, settings=many)
-        run_on_cluster(self)
-        coverage.check()
-
-    case.runTest = wraps(run_on_cluster)(run)
-    case.settings = settings(
-        max_examples=EXAMPLES,
-        stateful_step_count=20,
-        deadline=None,
-        suppress_health_check=list(HealthCheck),
-        report_multiple_bugs=False,
-        phases=[phase for phase in Phase if phase is not Phase.explain],  # it traces every line
-    )
 
 
 # --- Rules --------------------------------------------------------------------------------------

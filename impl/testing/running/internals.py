@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
 from copy import copy
-from dataclasses import dataclass, replace
-from functools import cache, partial
-from typing import Any, ClassVar
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any
 
 import hypothesis
-from hypothesis.stateful import RuleBasedStateMachine
+
+IsEnabled = Callable[[str], bool]
+"""Returns whether an example may use the rule with this name."""
 
 TESTED = "6.140 to 6.170"
 DECORATIONS = "_hypothesis_internal_use_seed", "_hypothesis_internal_use_reproduce_failure"
@@ -54,6 +55,7 @@ class Declaration:
     def __init__(self, declared: Any) -> None:
         self._declared = declared
         self.function: Callable[..., Any] = _private(declared, "function")
+        self.name = self.function.__name__
 
     @property
     def strategies(self) -> dict[str, object]:
@@ -70,75 +72,52 @@ class Declaration:
         """Whether an invariant applies before all ``@initialize`` rules have run."""
         return bool(_private(self._declared, "check_during_init"))
 
+    @property
+    def is_users(self) -> bool:
+        """Whether it was declared outside this package."""
+        return not self.function.__module__.startswith("impl.testing.")
+
     def is_enabled(self, machine: object) -> bool:
         """Return whether its preconditions hold."""
         return all(holds(machine) for holds in _private(self._declared, "preconditions"))
 
 
-def declarations(machine: object, kind: str) -> list[Declaration]:
+def declarations(machine: object, *kinds: str) -> list[Declaration]:
     """Return the "rules", "initializers" or "invariants" of a machine or its class."""
-    return [*map(Declaration, _private(_private(machine, "setup_state")(), kind))]
+    declared = _private(machine, "setup_state")()
+    return [Declaration(each) for kind in kinds for each in _private(declared, kind)]
 
 
-def declared_functions(machine: object) -> list[Callable[..., Any]]:
-    """Return the functions of all rules and invariants."""
-    kinds = "rules", "initializers", "invariants"
-    return [each.function for kind in kinds for each in declarations(machine, kind)]
-
-
-def with_wrapped_rules(
-    machine_class: type, wrap: Callable[[Declaration, bool], Callable[..., Any]]
-) -> dict[str, object]:
-    """Return the members of a subclass whose rules are ``wrap(rule, is_initial)``."""
+def wrapped_rules(base: Any, wrap: Callable[[Declaration, bool], Callable[..., Any]]) -> Any:
+    """Return the ``setup_state`` of a machine, with each rule as ``wrap(rule, is_initial)``."""
 
     def wrapped(rule: Any, is_initial: bool) -> Any:
         changed = copy(rule)
         changed.function = wrap(Declaration(rule), is_initial)
         return changed
 
-    declared = _private(machine_class, "setup_state")()
-    state = replace(
+    declared = _private(base, "setup_state")()
+    return replace(
         declared,
         rules=[wrapped(rule, False) for rule in _private(declared, "rules")],
         initializers=[wrapped(rule, True) for rule in _private(declared, "initializers")],
     )
-    return {"setup_state": staticmethod(lambda: state)}
 
 
-class StartsFirst(RuleBasedStateMachine):
-    """A machine whose ``@initialize`` rule named ``start`` precedes all others."""
+def steer(machine: Any, choose: Callable[[IsEnabled, list[str]], IsEnabled]) -> None:
+    """Let ``start`` precede all other ``@initialize`` rules, and ``choose`` enable the rest.
 
-    _ALWAYS_DRAWN: ClassVar[Collection[str]] = ()
-    """The rules that every example may use. Hypothesis turns the others off in some examples."""
+    Before each step it gets Hypothesis's choice, and the rules whose preconditions hold.
+    """
+    machine._initialize_rules_to_run = _StartFirst(_private(machine, "_initialize_rules_to_run"))
+    strategy = _private(machine, "_rules_strategy")
+    is_valid, drawn = _private(strategy, "is_valid"), _private(strategy, "enabled_rules_strategy")
 
-    def __init__(self) -> None:
-        super().__init__()
-        with suppress(AttributeError):  # without these names, any rule may be turned off
-            rules: Any = self._rules_strategy
-            keep = partial(_Enabled, self._ALWAYS_DRAWN)
-            rules.enabled_rules_strategy = rules.enabled_rules_strategy.map(keep)
-        self._initialize_rules_to_run = _StartFirst(_private(self, "_initialize_rules_to_run"))
+    def chosen(flags: Any) -> SimpleNamespace:
+        valid = [rule.function.__name__ for rule in machine.rules if is_valid(rule)]
+        return SimpleNamespace(is_enabled=choose(flags.is_enabled, valid))
 
-    @classmethod
-    def _new_test_case(cls) -> Any:
-        """Return what ``TestCase`` is for this class."""
-        raise NotImplementedError
-
-    @classmethod
-    @cache
-    def _to_test_case(cls) -> Any:
-        return cls._new_test_case()
-
-
-@dataclass(frozen=True)
-class _Enabled:
-    """The rules that an example may use."""
-
-    always: Collection[str]
-    drawn: Any
-
-    def is_enabled(self, name: str) -> bool:
-        return name in self.always or self.drawn.is_enabled(name)
+    strategy.enabled_rules_strategy = drawn.map(chosen)
 
 
 class _StartFirst(list[Any]):

@@ -1,137 +1,158 @@
-"""Record the calls of a state machine's rules as objects, and print them as a test."""
+"""A state machine that records the calls of its rules, and adds them to its failure as a test."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from copy import deepcopy
-from dataclasses import dataclass, field, fields, is_dataclass
-from functools import cache, wraps
-from typing import Any
+import re
+import sys
+import unittest
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cache, partial, wraps
+from typing import Any, ClassVar
 
+from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import Bundle, MultipleResults, RuleBasedStateMachine
+from hypothesis.strategies import DataObject
 
-from impl.testing.running.internals import Declaration, pretty, with_wrapped_rules
+from impl.testing.running.calls import REPRODUCE, Call, Draws, Variable, as_test, unshared
+from impl.testing.running.internals import Declaration, wrapped_rules
 
-
-@dataclass(eq=False)
-class Call:
-    """One call of a rule."""
-
-    rule: str
-    arguments: dict[str, object]
-    is_initial: bool
-    """Whether it is an ``@initialize`` rule, which no example can do without."""
-    results: list[Variable] = field(default_factory=list)
-    has_multiple_results: bool = False
+HYPOTHESIS_DEFAULTS = {"max_examples": 100, "stateful_step_count": 50}
+PRINTED_BY_HYPOTHESIS = re.compile(r"(.* = )?state(\.| = )|.*<state machine>$")
+"""Its own listing has no imports, and when it is pasted, a failure skips ``teardown``."""
 
 
-@dataclass(eq=False)
-class Variable:
-    """A result that a rule has put into a bundle. As an argument, it stands for that result."""
+class RecordingMachine(RuleBasedStateMachine):
+    """The base class of all machines here. Their ``TestCase`` calls ``_run_test``."""
 
-    name: str
-    value: object
+    _DEFAULTS: ClassVar[dict[str, Any]] = {"stateful_step_count": 20}
+    """These replace Hypothesis's own defaults, and not the numbers of a profile."""
+    _factory = ""
+    """The method of the class that has created this instance, if any."""
+    is_replaying = False
+    """Whether the steps come from ``replay``, and not from Hypothesis."""
 
-    def __repr__(self) -> str:
-        return self.name
+    def __init__(self) -> None:
+        self.recorded_calls: list[Call] = []
+        self._results: dict[Variable, object] = {}
+        self._handled = sys.exception()
+        self._failure: BaseException | None = None
+        """During ``teardown`` what a step has raised, and afterwards what either has."""
+        super().__init__()
+        vars(self)["teardown"] = partial(self._end, self.teardown)  # around that of any subclass
+
+    def _end(self, teardown: Callable[[], None]) -> None:
+        self._failure = None if sys.exception() is self._handled else sys.exception()
+        try:
+            teardown()
+        except Exception as error:
+            self._failure = error
+            raise
+        finally:
+            if type(self._failure).__module__.startswith("hypothesis"):
+                self._failure = None  # the example was only rejected
+            if self._failure is not None and not self.is_replaying:
+                self._failure.add_note(self._as_test())
+
+    def _as_test(self) -> str:
+        return as_test(vars(type(self)).get("_of", type(self)), self.recorded_calls, self._factory)
+
+    @classmethod
+    @cache
+    def setup_state(cls) -> Any:
+        return wrapped_rules(super(), _recorded)
+
+    @classmethod
+    def _run_test(cls, chosen: settings) -> None:
+        raise NotImplementedError
+
+    @classmethod
+    @cache
+    def _to_test_case(cls) -> Any:
+        profile = settings()
+        unset = {n for n, value in HYPOTHESIS_DEFAULTS.items() if getattr(profile, n) == value}
+        numbers = {name: value for name, value in cls._DEFAULTS.items() if name in unset}
+
+        class TestCase(unittest.TestCase):
+            machine = cls
+
+            def runTest(self) -> None:
+                cls._run_test(self.settings)  # type: ignore[attr-defined]
+
+            vars(runTest)["is_hypothesis_test"] = True  # for Hypothesis's pytest plugin
+
+        case: Any = TestCase
+        case.settings = settings(
+            deadline=None,
+            suppress_health_check=[*HealthCheck],
+            report_multiple_bugs=False,
+            phases=[each for each in profile.phases if each is not Phase.explain],  # it is slow
+            **numbers,
+        )
+        case.__name__ = case.__qualname__ = f"{cls.__name__}.TestCase"
+        return case
 
 
 @cache
-def recording(machine_class: type[RuleBasedStateMachine]) -> Callable[[], Any]:
-    """Return a subclass that appends each call of a rule to its attribute ``recorded_calls``."""
+def recording(machine: type[RuleBasedStateMachine]) -> type[RecordingMachine]:
+    """Return any machine as one that records."""
+    if issubclass(machine, RecordingMachine):
+        return machine
+    return type(machine.__name__, (RecordingMachine, machine), {"_of": machine})
 
-    def initialize(self: Any) -> None:
-        self.recorded_calls = []
-        machine_class.__init__(self)
 
-    members = {"__init__": initialize, **with_wrapped_rules(machine_class, _recorded)}
-    return type(machine_class.__name__, (machine_class,), members)
+@contextmanager
+def one_printed_test() -> Iterator[None]:
+    """Let a failure of the block end with the test to paste, in place of Hypothesis's listing."""
+    try:
+        yield
+    except BaseException as error:
+        notes = getattr(error, "__notes__", [])
+        if tests := [note for note in notes if note.startswith(REPRODUCE)]:
+            others = [n for n in notes if n not in tests and not PRINTED_BY_HYPOTHESIS.match(n)]
+            notes[:] = [*others, tests[-1]]
+        raise
 
 
 def _recorded(rule: Declaration, is_initial: bool) -> Callable[..., object]:
     """Return a function that calls a rule, and records that."""
-    parameters = inspect.signature(rule.function).parameters
-    names = [name for name in {**parameters, **rule.strategies} if name in rule.strategies]
+    strategies, parameters = rule.strategies, inspect.signature(rule.function).parameters
+    names = [name for name in {**parameters, **strategies} if name in strategies]
 
     @wraps(rule.function)
-    def function(machine: Any, /, **arguments: object) -> object:
-        variables = [variable for call in machine.recorded_calls for variable in call.results]
-        kept = {name: _kept(arguments[name], rule.strategies[name], variables) for name in names}
-        call = Call(rule.function.__name__, kept, is_initial)
-        machine.recorded_calls.append(call)
+    def function(machine: RecordingMachine, /, **arguments: object) -> object:
+        kept = {name: _kept(arguments[name], strategies[name], machine._results) for name in names}
+        machine.recorded_calls.append(call := Call(rule.name, kept, is_initial))
         result = rule.function(machine, **arguments)
-        if rule.has_target:
-            numbered = enumerate(values_in(result), len(variables) + 1)
-            call.results = [Variable(f"v{number}", value) for number, value in numbered]
-            call.has_multiple_results = isinstance(result, MultipleResults)
+        for value in values_in(result) if rule.has_target else ():
+            call.results.append(variable := Variable(f"v{len(machine._results) + 1}"))
+            machine._results[variable] = value
+        call.has_multiple_results = isinstance(result, MultipleResults)
         return result
 
     return function
 
 
-def _kept(argument: object, strategy: object, variables: Sequence[Variable]) -> object:
+def _kept(argument: object, strategy: object, results: dict[Variable, object]) -> object:
     """Return what a record keeps of an argument."""
+    if isinstance(argument, DataObject):
+        draws = Draws([])
+        vars(argument)["draw"] = partial(_draw, argument, draws)
+        return draws
     if isinstance(strategy, Bundle):
-        for variable in reversed(variables):
-            if variable.value is argument:
+        for variable in reversed(results):
+            if results[variable] is argument:
                 return variable
     return unshared(argument)
 
 
-def unshared(argument: object) -> object:
-    """Return an equal copy of an argument if there is one, since a rule may modify it."""
-    if type(argument).__eq__ is not object.__eq__:
-        with suppress(TypeError, ValueError):  # it cannot be copied, or compared
-            if (duplicate := deepcopy(argument)) == argument:
-                return duplicate
-    return argument
+def _draw(data: DataObject, draws: Draws, *arguments: Any, **named: Any) -> object:
+    value = DataObject.draw(data, *arguments, **named)
+    draws.values.append(unshared(value))
+    return value
 
 
 def values_in(result: object) -> list[object]:
     """Return the values that a rule's result adds to its bundle."""
     return list(result) if isinstance(result, MultipleResults) else [result]
-
-
-def as_test(machine_class: type, calls: Sequence[Call]) -> str:
-    """Return the source of a test that makes these calls, with its imports."""
-    classes = {machine_class, *_classes_in([call.arguments for call in calls])} - {Variable}
-    imports = {
-        f"from {each.__module__} import {each.__qualname__.partition('.')[0]}"
-        for each in classes
-        if each.__module__ != "builtins"
-    }
-    statements = [_statement(call) for call in calls] or ["pass"]
-    lines = [
-        "from impl.testing.replaying import replay",
-        *sorted(imports),
-        "",
-        "def test_failure():",
-        f"    with replay({machine_class.__name__}) as state:",
-        *(f"        {statement}" for statement in statements),
-    ]
-    return "\n".join(lines) + "\n"
-
-
-def _statement(call: Call) -> str:
-    arguments = ", ".join(
-        f"{name}={value if isinstance(value, Variable) else pretty(value)}"
-        for name, value in call.arguments.items()
-    )
-    expression = f"state.{call.rule}({arguments})"
-    if not call.results:
-        return expression
-    return f"{call.results if call.has_multiple_results else call.results[0]} = {expression}"
-
-
-def _classes_in(value: object) -> Iterator[type]:
-    """Yield the classes of a value and of its parts."""
-    yield type(value)
-    if isinstance(value, Mapping):
-        yield from _classes_in(list(value.items()))
-    elif isinstance(value, list | tuple | set | frozenset):
-        for item in value:
-            yield from _classes_in(item)
-    elif is_dataclass(value) and not isinstance(value, Variable | type):
-        yield from _classes_in([getattr(value, each.name) for each in fields(value)])

@@ -7,15 +7,16 @@ near copies, and needs thousands of runs to shrink one. A simulation takes a sec
   ``@seed``, ``@reproduce_failure`` and statistics apply to that test.
 * An inner one generates a single example from that seed, so no example resembles another.
 * A failure is shrunk by deleting whole steps and then choices, which needs a few dozen runs.
+  Its calls are saved, and the outer test of the next run begins with them.
 """
 
 from __future__ import annotations
 
-import unittest
 from collections import Counter
-from collections.abc import Collection
-from functools import cache
-from typing import Any
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any, ClassVar
 
 import hypothesis
 from hypothesis import HealthCheck, Phase
@@ -23,11 +24,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from impl.testing.running import internals
-from impl.testing.running.recording import recording
-from impl.testing.running.replay import REPRODUCE, shrunk
+from impl.testing.running.calls import Call, Draws, as_test
+from impl.testing.running.recording import RecordingMachine, one_printed_test, recording
+from impl.testing.running.saved_failures import SavedFailures
+from impl.testing.running.shrinking import Shrinker
 
-STEPS = 20
-"""The default number of steps in an example."""
 SEEDS = st.binary(min_size=64, max_size=64).filter(any)
 """Hypothesis begins every run with the simplest value, all zeros, which the filter rejects.
 
@@ -35,14 +36,26 @@ It also likes the constants in the source, which would repeat examples. None is 
 """
 
 
-class StateMachine(internals.StartsFirst):
-    """The base class of the state machines that drive a simulation.
+class StateMachine(RecordingMachine):
+    """The base class of the state machines whose examples are expensive.
 
-    Its ``TestCase`` uses ``run``, and an ``@initialize`` rule named ``start`` precedes all others.
+    An ``@initialize`` rule named ``start`` precedes all others. Hypothesis turns some rules off in
+    each example, but a user's rules run in all, as far as the steps and preconditions allow.
     """
 
-    is_replaying = False
-    """Whether the steps come from ``replay``, and not from Hypothesis."""
+    _ALWAYS_ENABLED: ClassVar[Collection[str]] = ()
+
+    def __init__(self) -> None:
+        super().__init__()
+        internals.steer(self, self._enabled_rules)
+
+    def _enabled_rules(self, drawn: internals.IsEnabled, valid: list[str]) -> internals.IsEnabled:
+        users = {rule.name for rule in internals.declarations(self, "rules") if rule.is_users}
+        due = users - {call.rule for call in self.recorded_calls}
+        steps_left = hypothesis.settings().stateful_step_count - len(self.recorded_calls)
+        if len(due) >= steps_left and not due.isdisjoint(valid):
+            return due.__contains__
+        return lambda name: name in users or name in self._ALWAYS_ENABLED or drawn(name)
 
     def start_in_full(self) -> dict[str, Any]:
         """Return further arguments of ``start``, lists or dicts, which say what its seed chose.
@@ -51,24 +64,17 @@ class StateMachine(internals.StartsFirst):
         """
         return {}
 
+    def _steps_in_full(self) -> Sequence[Call]:
+        """Return steps that spell out what was done in the background, if they may fail too."""
+        return ()
+
     def situations_reached(self) -> Collection[str]:
         """Return the names of the noteworthy situations that this example has reached."""
         return ()
 
     @classmethod
-    def _new_test_case(cls) -> Any:
-        class TestCase(unittest.TestCase):
-            settings = hypothesis.settings(
-                stateful_step_count=STEPS, deadline=None, suppress_health_check=list(HealthCheck)
-            )
-
-            def runTest(self) -> None:
-                run(cls, settings=self.settings)
-
-            vars(runTest)["is_hypothesis_test"] = True  # for Hypothesis's pytest plugin
-
-        TestCase.__name__ = TestCase.__qualname__ = f"{cls.__name__}.TestCase"
-        return TestCase
+    def _run_test(cls, chosen: hypothesis.settings) -> None:
+        run(cls, settings=chosen)
 
 
 def run(
@@ -85,53 +91,61 @@ def run(
     situation.
     """
     given = settings or machine.TestCase.settings
+    phases = {Phase.reuse, Phase.generate} & {*given.phases}
     chosen = hypothesis.settings(
         given,
         max_examples=examples or given.max_examples,
         stateful_step_count=steps or given.stateful_step_count,
-        phases=[phase for phase in given.phases if phase in (Phase.reuse, Phase.generate)],
+        phases=[Phase.explicit, *phases],
         suppress_health_check=list(HealthCheck),
         report_multiple_bugs=False,
         deadline=None,
     )
-    recording(machine)  # an unsuitable version of Hypothesis is not the failure of an example
+    internals.declarations(recording(machine))  # an unsuitable Hypothesis is no failed example
+    saved = SavedFailures(machine, given.database) if given.database and seed is None else None
     reached: Counter[str] = Counter()
 
     @cache  # Hypothesis repeats the failing example
-    def outcome_of(example: bytes) -> Collection[str] | Exception:
-        return _run_example(machine, chosen, example, shrinks=Phase.shrink in given.phases)
+    def failure_of(example: bytes | SavedFailures) -> Exception | None:
+        if isinstance(example, SavedFailures):
+            return example.first_failure()
+        instance, failure = _run_example(machine, chosen, example)
+        if failure is None and isinstance(instance, StateMachine):
+            for situation in instance.situations_reached():
+                reached[situation] += 1
+                hypothesis.event(situation)
+        elif failure is not None:
+            calls = instance.recorded_calls
+            if Phase.shrink in given.phases:
+                failure, calls = _shrunk(machine, instance, failure)
+            if saved is not None:
+                saved.save(calls, failure)
+        return failure
 
-    def run_example(example: bytes) -> None:
-        outcome = outcome_of(example)
-        if isinstance(outcome, Exception):
-            raise outcome
-        for situation in outcome:
-            reached[situation] += 1
-            hypothesis.event(situation)
+    def run_example(example: bytes | SavedFailures) -> None:
+        if (failure := failure_of(example)) is not None:
+            raise failure
 
     run_example.__name__ = machine.__name__  # the name is its key in the example database
     test = chosen(hypothesis.given(SEEDS)(run_example))
     internals.decorate_like(test, machine)  # the steps are printed in place of the arguments
     if seed is not None:
         test = hypothesis.seed(seed)(test)
-    try:
+    if saved is not None and Phase.reuse in phases:
+        test = hypothesis.example(saved)(test)
+    with one_printed_test():
         test()
-    except Exception as error:
-        notes = getattr(error, "__notes__", [])
-        notes[:] = [note for note in notes if not note.endswith("<state machine>")]
-        notes.sort(key=lambda note: note.startswith(REPRODUCE))  # the test to paste comes last
-        raise
     return reached
 
 
+class _HasFailed(BaseException):
+    """Keeps Hypothesis from repeating a failed example, only to print what was recorded."""
+
+
 def _run_example(
-    machine: type[RuleBasedStateMachine],
-    settings: hypothesis.settings,
-    seed: bytes,
-    *,
-    shrinks: bool,
-) -> Collection[str] | Exception:
-    """Generate and run one example; return the situations that it has reached, or its failure."""
+    machine: type[RuleBasedStateMachine], settings: hypothesis.settings, seed: bytes
+) -> tuple[RecordingMachine, Exception | None]:
+    """Generate and run one example; return its machine, and its failure if there is one."""
     instance: Any = None
 
     @hypothesis.seed(seed)
@@ -139,19 +153,37 @@ def _run_example(
         nonlocal instance
         internals.draw(SEEDS)  # rejects the simplest example
         instance = recording(machine)()
+        vars(instance)["teardown"] = partial(end, instance.teardown)
         return instance
+
+    def end(teardown: Callable[[], None]) -> None:
+        try:
+            teardown()
+        finally:
+            if isinstance(instance._failure, Exception):
+                raise _HasFailed
 
     once = hypothesis.settings(
         settings, max_examples=1, phases=[Phase.generate], database=None, print_blob=False
     )
-    try:
+    with suppress(_HasFailed):
         run_state_machine_as_test(create, settings=once)  # type: ignore[arg-type]
-    except Exception as error:
-        failure = error
-    else:
-        return instance.situations_reached() if isinstance(instance, StateMachine) else ()
-    if instance is None or not shrinks:
-        return failure
-    recorded_calls = instance.recorded_calls
-    in_full = instance.start_in_full() if isinstance(instance, StateMachine) else {}
-    return shrunk(machine, recorded_calls, failure, in_full)
+    return instance, instance._failure
+
+
+def _shrunk(
+    machine: type, instance: RecordingMachine, failure: Exception
+) -> tuple[Exception, Sequence[Call]]:
+    """Return a failure like this one, with the shortest test for it in its notes, and its calls."""
+    calls = instance.recorded_calls
+    if any(isinstance(value, Draws) for call in calls for value in call.arguments.values()):
+        failure.add_note("This example was not shrunk, because a rule draws from st.data().")
+        return failure, calls
+    own = instance if isinstance(instance, StateMachine) else None
+    shrinker = Shrinker(machine, calls, failure, own.start_in_full() if own else {})
+    smallest, fewest = shrinker.shrink(own._steps_in_full() if own else ())
+    if smallest is None:
+        failure.add_note("This example was not shrunk, because its steps do not fail again.")
+        return failure, calls
+    smallest.add_note(as_test(machine, fewest))
+    return smallest, fewest

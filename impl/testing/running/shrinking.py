@@ -1,12 +1,99 @@
-"""Delta debugging: reduce a failing sequence to the items that the failure needs."""
+"""Delta debugging: reduce a failing example to the steps and choices that the failure needs."""
 
 from __future__ import annotations
 
+import inspect
 import re
-from collections.abc import Callable, Sequence
-from typing import TypeVar
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from impl.testing.running.calls import Call
+from impl.testing.running.replay import failure_of
 
 T = TypeVar("T")
+Choice = tuple[str, object]
+"""An item or a key of one argument of ``start``."""
+
+SHRINK_S = 60.0
+"""After so much CPU time the shortest failure so far is reported."""
+READABLE_STEPS = 8
+
+
+class Shrinker:
+    """Shrinks one failure. ``in_full`` is the result of ``StateMachine.start_in_full``."""
+
+    def __init__(
+        self, machine: Any, calls: Sequence[Call], failure: Exception, in_full: Mapping[str, Any]
+    ) -> None:
+        self._machine, self._signature = machine, signature(failure)
+        if in_full and not {*in_full} <= {*inspect.signature(machine.start).parameters}:
+            in_full = {}  # a subclass has its own start
+        self._in_full, self._deadline = in_full, time.process_time() + SHRINK_S
+        self._initial = [call for call in calls if call.is_initial]
+        self._steps: Sequence[Call] = [call for call in calls if not call.is_initial]
+        self._choices: Sequence[Choice] = [(n, item) for n in in_full for item in in_full[n]]
+        self._failures: dict[tuple[Call | Choice, ...], Exception | None] = {}
+
+    def shrink(self, spelled_out: Sequence[Call]) -> tuple[Exception | None, list[Call]]:
+        """Return a like failure, unless the example does not fail again, and the calls for it.
+
+        A few of the steps that are ``spelled_out`` replace all others, if they fail too.
+        """
+        if self._fails_with(self._steps):
+            if spelled_out and self._fails_with(spelled_out):
+                fewest = minimize(narrow(spelled_out, self._fails_with), self._fails_with)
+                self._steps = fewest if len(fewest) <= READABLE_STEPS else self._steps
+            self._steps = narrow(self._steps, self._fails_with)
+            for name in self._in_full:  # each that can go makes all further runs quicker
+                if self._fails_under(rest := [each for each in self._choices if each[0] != name]):
+                    self._choices = rest
+            self._steps = minimize(self._steps, self._fails_with)
+            self._choices = minimize(self._choices, self._fails_under)
+            self._steps = minimize(self._steps, self._fails_with)
+        return self._failure_of(self._steps, self._choices), self._calls(self._steps, self._choices)
+
+    def _fails_with(self, steps: Sequence[Call]) -> bool:
+        return self._failure_of(steps, self._choices) is not None
+
+    def _fails_under(self, choices: Sequence[Choice]) -> bool:
+        return self._failure_of(self._steps, choices) is not None
+
+    def _failure_of(self, steps: Sequence[Call], choices: Sequence[Choice]) -> Exception | None:
+        candidate = *steps, *choices
+        if candidate not in self._failures and time.process_time() < self._deadline:
+            error = failure_of(self._machine, self._calls(steps, choices))
+            is_alike = error is not None and signature(error) == self._signature
+            self._failures[candidate] = error if is_alike else None
+        return self._failures.get(candidate)
+
+    def _calls(self, steps: Sequence[Call], choices: Sequence[Choice]) -> list[Call]:
+        more = {name: _only(name, items, choices) for name, items in self._in_full.items()}
+        first = [replace(call, arguments=call.arguments | more) for call in self._initial[:1]]
+        return [*first, *self._initial[1:], *steps]
+
+
+def _only(name: str, items: Any, choices: Sequence[Choice]) -> object:
+    """Return a list or a dict with only those items that are among the choices."""
+    kept = [item for item in items if (name, item) in choices]
+    return {key: items[key] for key in kept} if isinstance(items, Mapping) else kept
+
+
+def narrow(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+    """Return a run of adjacent items that fails alone: none, a half, a quarter, and so on.
+
+    Deleting a step changes the timing of all later ones, so a long run often passes by chance. A
+    short one has much the same chance to fail, and is far quicker to try.
+    """
+    if fails(()):
+        return ()
+    size = len(items)
+    while size > 1:
+        size = (size + 1) // 2
+        runs = (items[max(0, end - size) : end] for end in range(len(items), 0, -size))
+        items = next(filter(fails, runs), items)
+    return items
 
 
 def minimize(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
@@ -28,6 +115,6 @@ def minimize(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequen
     return items
 
 
-def signature(failure: str) -> str:
-    """Return the start of a failure's message, without the numbers that vary between runs."""
-    return re.sub(r"\W*\d+\W*", " ", failure)[:20]
+def signature(failure: Exception) -> tuple[type, str]:
+    """Return a failure's class and the start of its message, without the numbers, which vary."""
+    return type(failure), re.sub(r"\W*\d+\W*", " ", str(failure))[:20]

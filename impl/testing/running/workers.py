@@ -49,4 +49,6 @@ def _run(machine: str, steps: int | None, seed: int) -> Outcome:
     except Exception as error:
         limit = 0 if isinstance(error, AssertionError) else None
         lines = traceback.format_exception(error, limit=limit, chain=False)
+        if error.__cause__ is not None:
+            lines = [*traceback.format_exception(error.__cause__), "\n", *lines]
         return Outcome(seed, Counter(), "".join(lines))

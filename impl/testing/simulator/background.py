@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import traceback
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
@@ -28,11 +27,9 @@ class Background:
         self._tasks.append(task)
 
     def _report(self, task: asyncio.Task[object]) -> None:
-        error = task.exception()
-        if isinstance(error, AssertionError):
-            self._loop.errors.append(str(error))
-        elif error is not None:
-            self._loop.errors.append("".join([f"{error!r}\n", *traceback.format_exception(error)]))
+        if (error := task.exception()) is not None:
+            is_check = isinstance(error, AssertionError)
+            self._loop.report(str(error) if is_check else repr(error), None if is_check else error)
 
     async def sleep(self, seconds: float) -> None:
         """Wait for so long, or until ``finish`` is called."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from dataclasses import dataclass
 
 from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Loop
@@ -30,11 +31,13 @@ class Log(logging.Handler):
         self.lines: list[Line] = []
 
     def emit(self, record: logging.LogRecord) -> None:
-        if record.exc_info:
-            self._loop.errors.append(self.format(record))
-        machine = CURRENT_MACHINE.get()
+        machine, text = CURRENT_MACHINE.get(), record.getMessage()
         name = machine.name if machine else ""
-        self.lines.append(Line(self._loop.time(), name, record.levelno, record.getMessage()))
+        if record.exc_info:
+            self._loop.report(f"{record.exc_info[1]!r} in {name}: {text}", record.exc_info[1])
+        elif machine is not None and record.levelno == logging.CRITICAL:
+            machine.fatal_error = machine.fatal_error or sys.exception()
+        self.lines.append(Line(self._loop.time(), name, record.levelno, text))
 
     def of(self, machine: object, since: float = 0) -> str:
         """Return all that one machine has logged since a given time."""

@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 from impl.testing.simulator.certificates import shake_hands
 from impl.testing.simulator.log_capture import Log
 from impl.testing.simulator.names import NameServer
-from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine, name_of
 from spec.properties.base import Step
 
 LATENCY_S = 0.0005, 0.002
@@ -117,11 +117,6 @@ class NetworkLoop(Loop):
         one.protocol = factory()
         one.protocol.connection_made(one)
         return one, one.protocol
-
-
-def name_of(machine: Machine | None) -> str:
-    """Return the name of a machine, or "clients" for none."""
-    return machine.name if machine else "clients"
 
 
 class Socket:

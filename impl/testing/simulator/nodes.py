@@ -216,7 +216,7 @@ class Node(ABC):
             machine.stop_began_at = None
             log.critical("exited: %s", reason)
             if not (self.may_fail or any(words in reason for words in EXPECTED_FAILURES)):
-                self._loop.errors.append(f"{self} exited: {reason}")
+                self._loop.report(f"{self} exited: {reason}", machine.fatal_error)
             self._loop.call_later(RESTART_S, self._restart, machine, context=self._loop.outside)
 
     def _mark_dead(self) -> None:
@@ -416,6 +416,7 @@ class EmbeddedNode(Node, Generic[H]):
                     ends = stopping, asyncio.create_task(host._ended.wait())
                     await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
             except Exception as error:
+                self.machine.fatal_error = error
                 return f"it cannot start: {error!r}"
             return host._failure or None
 

@@ -46,6 +46,8 @@ class Machine:
         """The queue of each of its threads."""
         self.jobs_due_at = 0.0
         """When the slowest job that has begun will end, unless the disk hangs."""
+        self.fatal_error: BaseException | None = None
+        """The exception because of which its process has logged that it exits."""
         self.slept_s = 0.0
         """The time that it has spent suspended, which delays its timers."""
         self.pauses = 0
@@ -89,6 +91,11 @@ class Machine:
 
 CURRENT_MACHINE: ContextVar[Machine | None] = ContextVar("CURRENT_MACHINE", default=None)
 """The machine of the running callback; ``None`` for clients and tests, which have no faults."""
+
+
+def name_of(machine: Machine | None) -> str:
+    """Return the name of a machine, or "clients" for none."""
+    return machine.name if machine else "clients"
 
 
 class Call:
@@ -136,6 +143,7 @@ class Loop(asyncio.BaseEventLoop):
         """A context that belongs to no machine."""
         self.errors: list[str] = []
         """Violations and unexpected exceptions that no caller could receive."""
+        self._causes: dict[str, BaseException | None] = {}
         self.cleanup = ExitStack()
         """Is closed with the loop."""
         self._threads: LockstepThreads | None = None
@@ -145,13 +153,21 @@ class Loop(asyncio.BaseEventLoop):
         self._threads = LockstepThreads(self.cleanup, self.errors)
 
     def _on_exception(self, context: dict[str, Any]) -> None:
-        if not isinstance(context.get("exception"), StorageError | None):
-            self.errors.append(f"{context['message']}: {context['exception']!r}")
+        error, task = context.get("exception"), context.get("future")
+        if not isinstance(error, StorageError | None):
+            is_task = isinstance(task, asyncio.Task)  # which has the name of its machine
+            place = context["future"].get_name() if is_task else name_of(CURRENT_MACHINE.get())
+            self.report(f"{error!r} in {place}: {context['message']}", error)
+
+    def report(self, text: str, cause: BaseException | None) -> None:
+        """Add to ``errors`` one that an exception has caused."""
+        self.errors.append(text)
+        self._causes.setdefault(text, cause)
 
     def raise_errors(self) -> None:
         """Raise the first of ``errors`` as an ``AssertionError``, if there is one."""
         if self.errors:
-            raise AssertionError(self.errors[0])
+            raise AssertionError(self.errors[0]) from self._causes.get(self.errors[0])
 
     def close(self) -> None:
         """End all tasks now, so that none of their code runs after the simulation."""
@@ -166,6 +182,7 @@ class Loop(asyncio.BaseEventLoop):
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         task = super().create_task(coro, **options)
+        task.set_name(name_of((options.get("context") or copy_context()).get(CURRENT_MACHINE)))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard, context=self.outside)
         return task
@@ -247,7 +264,8 @@ class Loop(asyncio.BaseEventLoop):
                 call.context.run(function, *call.arguments)
         except Exception as error:
             if not (machine and machine.has_crashed):
-                self._on_exception({"message": "a callback raised", "exception": error})
+                context = {"message": "a callback has raised it", "exception": error}
+                call.context.run(self._on_exception, context)
 
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callback, *args: Any

@@ -11,8 +11,7 @@ from random import Random
 
 from impl.errors import ClientError, LockLost
 from impl.locks import Lease, Locks, make_lock_request
-from impl.testing.simulator.network import name_of
-from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine, name_of
 
 LIMITS = {"lock of the tests": 1, "semaphore of the tests": 2}
 TTL_S, POLL_S = 1.0, 0.05

@@ -10,6 +10,7 @@ import os
 import random
 import resource
 import threading
+import traceback
 import warnings
 from contextlib import suppress
 from pathlib import Path
@@ -98,6 +99,39 @@ def test_a_write_to_a_replica_that_crashes_has_an_unknown_outcome() -> None:
             simulation.run(node.write(b"1"))
         with pytest.raises(Unavailable):
             simulation.run(node.write(b"1"))
+
+
+def bug(*_):
+    return 1 >= "OK"
+
+
+async def failing_task():
+    bug()
+
+
+@pytest.mark.parametrize(
+    "plant",
+    [
+        lambda node: node.machine.begin(bug),
+        lambda node: node.machine.begin(lambda: asyncio.ensure_future(failing_task())),
+        lambda node: setattr(node.process.health, "tick", bug),
+        lambda node: setattr(node.process.storage, "write", bug),
+        lambda node: setattr(node.store, "apply", bug),
+    ],
+    ids=["callback", "task", "background task", "thread", "state machine"],
+)
+def test_an_exception_in_a_node_has_its_traceback_and_its_node(plant) -> None:
+    with simulate(1) as simulation:
+        cluster = Operator(*simulation, 3)
+        simulation.run(cluster.start())
+        plant(cluster.nodes[1])
+        writing = asyncio.gather(
+            simulation.loop.create_task(cluster.nodes[0].ask("SET", "k", "v")),
+            simulation.loop.create_task(asyncio.sleep(1)),
+        )
+        with pytest.raises(AssertionError, match=r"\bn2\b") as failure:
+            simulation.run(writing)
+    assert 'return 1 >= "OK"' in "".join(traceback.format_exception(failure.value))
 
 
 def host_state():

@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import enum
+import gc
+import math
+import os
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from uuid import UUID
 
 import hypothesis
 import pytest
-from hypothesis import settings
+from hypothesis import Phase, settings
 from hypothesis import strategies as st
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.stateful import Bundle, initialize, invariant, multiple, rule
 
+from checked_raft import command
+from checked_raft.testing import ObjectStateMachine, state_machine
 from impl.testing.running.runner import StateMachine
-from impl.testing.stateful import check
+from impl.testing.running.saved_failures import SavedFailures
+from impl.testing.stateful import StoreMachine, check
 
 RUNNERS = pytest.mark.parametrize(
     "run", [check, lambda machine: machine.TestCase().runTest()], ids=["check", "TestCase"]
@@ -60,6 +69,11 @@ def notes_of_failure(run, machine):
     return "\n".join(failure.value.__notes__)
 
 
+def paste(notes):
+    exec(notes.partition("To reproduce it:")[2], pasted := {})
+    pasted["test_failure"]()
+
+
 def recorder(fails_from=None):
     """Return a new machine, and a list that gets the numbers of each of its examples."""
     examples = []
@@ -79,11 +93,10 @@ def recorder(fails_from=None):
 
 @RUNNERS
 def test_failure_with_enums_objects_and_bundles_shrinks_to_a_test_that_runs(run):
-    program = notes_of_failure(run, Painter).partition("To reproduce it:")[2]
-    assert re.findall(r"state\.(\w+)", program) == ["build", "paint", "paint"]
-    exec(program, pasted := {})
+    notes = notes_of_failure(run, Painter)
+    assert re.findall(r"state\.(\w+)", notes) == ["build", "paint", "paint"]
     with pytest.raises(AssertionError, match="painted twice"):
-        pasted["test_failure"]()
+        paste(notes)
 
 
 @RUNNERS
@@ -145,33 +158,149 @@ def test_start_precedes_other_initialize_rules_and_invariants_follow_all(run):
     assert steps == ["start", "load", "build", "paint", "paint"]
 
 
-def test_a_failure_that_cannot_be_shrunk_says_why():
-    class Interactive(StateMachine):
-        @rule(data=st.data())
-        def draw(self, data):
-            assert data.draw(st.booleans())
+class Interactive(StateMachine):
+    """Fails for one of the values that it draws within a rule."""
 
-    assert "not shrunk, because a rule draws from st.data()" in notes_of_failure(check, Interactive)
+    @rule(data=st.data())
+    def draw(self, data):
+        assert (data.draw(st.booleans()), data.draw(st.booleans())) != (True, False), "drawn"
 
 
-def test_a_rule_that_is_always_drawn_is_never_turned_off():
+def test_a_failure_that_cannot_be_shrunk_says_why_and_prints_a_test_that_runs():
+    notes = notes_of_failure(check, Interactive)
+    assert "not shrunk, because a rule draws from st.data()" in notes
+    assert "state.teardown()" not in notes
+    with pytest.raises(AssertionError, match="drawn"):
+        paste(notes)
+
+
+VALUES = [date(2020, 1, 1), datetime(2020, 1, 1, tzinfo=UTC), Decimal(1), UUID(int=1), math.inf]
+
+
+class Values(StateMachine):
+    """Its failure has arguments that need imports, and several lines."""
+
+    @rule(values=st.just(VALUES), words=st.just({f"word {n}": n for n in range(20)}))
+    def take(self, values, words):
+        assert values != VALUES, "taken"
+
+
+def test_a_printed_test_imports_its_values_and_is_indented():
+    notes = notes_of_failure(check, Values)
+    body = notes.partition("as state:\n")[2].splitlines()
+    assert len(body) > 20
+    assert all(line.startswith(8 * " ") for line in body)
+    with pytest.raises(AssertionError, match="taken"):
+        paste(notes)
+
+
+def test_each_rule_of_a_user_runs_in_every_example():
     examples = []
 
-    class Machine(StateMachine):
-        _ALWAYS_DRAWN = ("usual",)
-
+    class Machine(Painter):
         def __init__(self):
             super().__init__()
-            examples.append(set())
+            examples.append(self.recorded_calls)
 
-        @rule()
-        def usual(self):
-            examples[-1].add("usual")
+        @rule(wall=Painter.walls)
+        def paint(self, wall):
+            pass
 
-        @rule()
-        def other(self):
-            examples[-1].add("other")
+    check(Machine, examples=40, steps=4, seed=1)
+    assert all({call.rule for call in calls} == {"build", "idle", "paint"} for calls in examples)
 
-    check(Machine, examples=40, steps=30, seed=1)
-    assert {"usual"} in examples
-    assert {"other"} not in examples
+
+def saving(machine, database, *phases):
+    return settings(database=database, derandomize=False, phases=phases)(machine)
+
+
+def test_a_saved_failure_outlasts_a_change_of_strategies_and_is_deleted_once_it_passes():
+    database = InMemoryExampleDatabase()
+
+    def version(numbers, limit):
+        class Machine(StateMachine):
+            @rule(number=numbers, colour=st.just(Colour.RED))
+            def take(self, number, colour):
+                hypothesis.note("this needs a running test")
+                assert number != limit, "at the limit"
+
+        return Machine
+
+    notes_of_failure(check, saving(version(st.just(7), 7), database, *Phase))
+    for _ in range(2):
+        notes = notes_of_failure(check, saving(version(st.just(1), 7), database, *Phase))
+        assert "state.take(number=7, colour=Colour.RED)" in notes
+    check(saving(version(st.just(1), 8), database, *Phase), examples=1)
+    assert not any(saved for key, saved in database.data.items() if b"the calls" in key)
+
+
+def test_a_saved_failure_cannot_call_a_function(tmp_path):
+    class Command:
+        def __reduce__(self):
+            return os.mkdir, (str(tmp_path / "made"),)
+
+    saved = SavedFailures(Painter, database := InMemoryExampleDatabase())
+    saved.save([Command()], AssertionError())
+    assert saved.first_failure() is None
+    assert not any(database.data.values())
+    assert not (tmp_path / "made").exists()
+
+
+@pytest.mark.parametrize(
+    ("profile", "of_store", "of_object"),
+    [
+        ({}, (100, 20), (20, 20)),
+        ({"max_examples": 7}, (7, 20), (7, 20)),
+        ({"max_examples": 500, "stateful_step_count": 60}, (500, 60), (500, 60)),
+    ],
+)
+def test_the_numbers_of_a_profile_apply(profile, of_store, of_object):
+    before = settings.get_current_profile_name()
+    settings.register_profile("of a user", settings(), **profile)
+    settings.load_profile("of a user")
+    try:
+        machines = type("Store", (StoreMachine,), {}), state_machine(Calendar)
+        chosen = [machine.TestCase.settings for machine in machines]
+    finally:
+        settings.load_profile(before)
+    assert [(s.max_examples, s.stateful_step_count) for s in chosen] == [of_store, of_object]
+
+
+@dataclass
+class Calendar:
+    """A replicated object."""
+
+    days: list[date] = field(default_factory=list)
+
+    @command
+    def book(self, day: date) -> None:
+        self.days.append(day)
+
+
+class OnlyOnTheCluster(ObjectStateMachine[Calendar], kind=Calendar):
+    """Fails in the second phase."""
+
+    @invariant()
+    def has_no_leader(self):
+        assert not self.simulation.leader, "it has one"
+
+
+OnlyItsCaseHasAName = [state_machine(Calendar, check=lambda it: len(it.days) < 2).TestCase]
+
+
+@pytest.mark.parametrize(
+    ("case", "message", "replayed"),
+    [
+        (OnlyItsCaseHasAName[0], "returned False", "Case.machine.on_plain_object"),
+        (OnlyOnTheCluster.TestCase, "it has one", "OnlyOnTheCluster"),
+    ],
+)
+def test_the_failure_of_an_object_can_be_pasted(case, message, replayed, monkeypatch):
+    monkeypatch.setitem(globals(), "Case", case)  # at the top level, pytest would run it
+    case.settings = settings(case.settings, max_examples=1, stateful_step_count=5)
+    notes, before = notes_of_failure(lambda _: case().runTest(), None), (os.fsync, gc.isenabled())
+    assert f"with replay({replayed}) as state:" in notes
+    assert "state.teardown()" not in notes
+    with pytest.raises(AssertionError, match=message):
+        paste(notes)
+    assert (os.fsync, gc.isenabled()) == before
