@@ -34,7 +34,7 @@ from __future__ import annotations
 import os
 from collections import deque
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, fields, replace
 from hashlib import blake2b
 from itertools import takewhile
@@ -327,6 +327,7 @@ class _Watermark:
             self._file = lock(path)  # the directory's own lock may have been removed
         self.close = finalize(self, os.close, self._file)
         if os.fstat(self._file).st_size != 3 * _SLOT:
+            self.close()
             raise StorageDamaged(f"{path} is damaged: it has the wrong size for a watermark file")
 
     @classmethod
@@ -381,11 +382,15 @@ class _Watermark:
 
 def _connect(path: Path, flags: int) -> apsw.Connection:
     db = apsw.Connection(str(path), flags=flags)
-    db.pragma("locking_mode", "exclusive")  # no shared memory file, no locks per transaction
-    db.pragma("journal_mode", "wal")
-    db.pragma("synchronous", "full")
-    db.pragma("fullfsync", True)  # for macOS; see ``files.sync``
-    db.pragma("wal_autocheckpoint", 0)  # an automatic checkpoint would hide an fsync error
+    try:
+        db.pragma("locking_mode", "exclusive")  # no shared memory file, no locks per transaction
+        db.pragma("journal_mode", "wal")
+        db.pragma("synchronous", "full")
+        db.pragma("fullfsync", True)  # for macOS; see ``files.sync``
+        db.pragma("wal_autocheckpoint", 0)  # an automatic checkpoint would hide an fsync error
+    except BaseException:
+        db.close()
+        raise
     return db
 
 
@@ -459,16 +464,20 @@ class Journal:
         self._failure: StorageError | None = None
         self._has_appended = False
         self._watermark = _Watermark(directory / "watermark", identity)
-        with disk_errors(directory / "journal.db-wal"):
-            grow(directory / "journal.db-wal", wal_bytes)
-        with _sqlite_errors(self._path):
-            _rewrite(directory / "journal.db-wal")
-            self._db = _connect(self._path, apsw.SQLITE_OPEN_READWRITE)
-            # A clean stop leaves the same files as a crash, and rejected files stay unmodified.
-            self._db.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
-        with disk_errors(directory):
-            self.last_stamps = self.file_stamps()
-            """The result of ``file_stamps`` when the files were last known to be intact."""
+        with ExitStack() as on_failure:  # or the exception would keep the files locked
+            on_failure.callback(self._watermark.close)
+            with disk_errors(directory / "journal.db-wal"):
+                grow(directory / "journal.db-wal", wal_bytes)
+            with _sqlite_errors(self._path):
+                _rewrite(directory / "journal.db-wal")
+                self._db = _connect(self._path, apsw.SQLITE_OPEN_READWRITE)
+                on_failure.callback(self._db.close)
+                # A clean stop leaves the same files as a crash, and rejected files stay unmodified.
+                self._db.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            with disk_errors(directory):
+                self.last_stamps = self.file_stamps()
+                """The result of ``file_stamps`` when the files were last known to be intact."""
+            on_failure.pop_all()
 
     @classmethod
     def create(cls, directory: Path, identity: Owner, configuration: Configuration) -> None:

@@ -88,7 +88,11 @@ def open_storage(
                 _create(store, identity, configuration)
             sync_directory(directory)  # an earlier process may have failed to fsync it
             journal = Journal(store, identity, wal_bytes=wal_bytes)
-            sign(locked)
+            try:
+                sign(locked)
+            except OSError:
+                journal.close()
+                raise
         return SqliteStorage(directory, locked, journal, snapshots)
     except BaseException:
         os.close(locked)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import resource
 import shutil
@@ -432,6 +433,20 @@ def test_a_directory_cannot_be_opened_twice(directory: Path) -> None:
         opened(directory)
     storage.close()
     opened(directory).close()
+
+
+@pytest.mark.parametrize("failing", ["journal.grow", "journal.Journal.file_stamps", "storage.sign"])
+def test_a_failed_opening_can_be_repeated_while_its_exception_lives(directory, failing) -> None:
+    def fail(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    opened(directory).close()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(f"impl.consensus.storage.{failing}", fail)
+        with pytest.raises(DiskFull) as failure:
+            opened(directory)
+    opened(directory).close()
+    assert failure.value.__traceback__ is not None
 
 
 def test_data_directory_is_accessible_only_to_its_owner(directory: Path) -> None:
