@@ -15,6 +15,9 @@ from random import Random
 
 from spec.driver.timers import MISSED_AFTER, TOLERATED_SILENCE
 
+_MISSED_AFTER, _TOLERATED_SILENCE = float(MISSED_AFTER), float(TOLERATED_SILENCE)
+"""Each heartbeat needs them, and arithmetic with a ``Fraction`` is slow."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timing:
@@ -36,7 +39,7 @@ class Timing:
     @property
     def missed_after_s(self) -> float:
         """The shortest interval between two heartbeats that count as missed."""
-        return self.election_timeout_s[0] * MISSED_AFTER
+        return self.election_timeout_s[0] * _MISSED_AFTER
 
     @property
     def longest_heartbeat_s(self) -> float:
@@ -46,7 +49,7 @@ class Timing:
     @property
     def tolerated_silence_s(self) -> float:
         """After a shorter silence, no follower forgets its leader, and no leader steps down."""
-        return self.election_timeout_s[0] * TOLERATED_SILENCE
+        return self.election_timeout_s[0] * _TOLERATED_SILENCE
 
     @property
     def tolerated_round_trip_s(self) -> float:

@@ -25,6 +25,7 @@ from impl.consensus.membership.legacy_handshake import (
 from impl.consensus.node.node import Node
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Checksum, Offer
+from spec._util.fast_replace import replace
 from spec.membership import peers as peers_of
 from spec.quorum import is_quorum
 from spec.recovery.fencing import (
@@ -45,7 +46,7 @@ from spec.recovery.identity import (
     member_numbers,
     member_of,
 )
-from spec.state import Configuration, ServerId
+from spec.state import Configuration, Follower, Leader, ServerId
 
 BOOTSTRAP_WAIT_S = 1.5
 """How long a node listens before it bootstraps or leads alone; or an election timeout, if longer.
@@ -97,6 +98,8 @@ class Admission:
         """The server whose messages arrive from each member number."""
         self._checked: dict[ServerId, Evidence | None] = {}
         """The evidence of each peer that was last checked."""
+        self._ticked_with: object = None
+        """The inputs of the last ``reevaluate``, if ``tick`` has called it."""
         peers.gate = self
         peers.on_connected = peers.on_disconnected = self._on_connection
 
@@ -242,11 +245,25 @@ class Admission:
 
     def tick(self) -> None:
         """Update, store and send the evidence that reveals lost data; call it often each second."""
-        self.reevaluate()  # this node may have committed what contradicts an earlier offer
+        inputs = self._inputs()
+        if inputs is None or inputs != self._ticked_with:
+            self.reevaluate()  # this node may have committed what contradicts an earlier offer
+        self._ticked_with = inputs
         if self.identity_keeper.storage_error:
             self._choose_identity()
         self.evidence_keeper.save()
         self._peers.offer_changes()
+
+    def _inputs(self) -> object:
+        """Return what may change without a call of ``reevaluate``; ``None`` unless a member."""
+        node, own = self._node, self.introduction
+        if node.fence or not own.has_entries or own.identity.cluster is None:
+            return None
+        role = node.server.role  # the rest of it changes with each heartbeat
+        matched = role.match_index if isinstance(role, Leader) else None
+        server = replace(node.server, role=Follower()), matched
+        disk = node.is_term_durable, node.disk_busy_s > 0
+        return server, disk, own, self.evidence, self._peers.offers(), frozenset(self.adding)
 
     def save(self) -> None:
         """Store the evidence that reveals lost data, including all that peers have acknowledged."""
@@ -277,7 +294,7 @@ class Admission:
 
     def reevaluate(self) -> None:
         """Decide this node's identity, its fence and its routes from the offers of all peers."""
-        offers = self._peers.offers()
+        offers, self._ticked_with = self._peers.offers(), None
         before = self._node.fence, self.routes
         self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
         self.evidence_keeper.note_history()
