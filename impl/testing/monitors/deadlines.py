@@ -8,6 +8,7 @@ from typing import Any
 
 from impl.consensus.node.requests.pending import Answer, Outcome
 from impl.store.redis.command_actions import Admin, ReadChanges
+from impl.testing.monitors.timers import ROUNDING_S
 from impl.testing.observation.taps import tap
 from impl.testing.simulator.nodes import Node, ServerNode
 
@@ -31,10 +32,18 @@ def _submit(
     answer: Answer,
     **more: object,
 ) -> None:
-    errors = node.machine.loop.errors
-    late = f"a request hangs: {node} has not answered a {kind} within {limit_s:.1f} s"
-    timer = node.raft.clock.call_later(limit_s, partial(errors.append, late))
-    is_answered = False
+    errors, clock, is_answered = node.machine.loop.errors, node.raft.clock, False
+    due = clock.now() + limit_s
+
+    def check_answered() -> None:
+        if is_answered:
+            return
+        if (left_s := due - clock.now()) > ROUNDING_S:  # the clock has slowed down meanwhile
+            clock.call_later(left_s, check_answered)
+        else:
+            errors.append(f"a request hangs: {node} has not answered a {kind} in {limit_s:.1f} s")
+
+    timer = clock.call_later(limit_s, check_answered)
 
     def checked(outcome: Outcome) -> None:
         nonlocal is_answered

@@ -5,6 +5,8 @@ Most of them heal first and then run alone, which would waste the time of a rand
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from impl.testing.procedures.repairs import ACCIDENTS
@@ -106,3 +108,16 @@ def test_a_client_that_knows_only_removed_nodes_may_wait_for_a_lock_in_vain() ->
         state.busy_clients(wait=0.8)
         state.remove_member(node=1, replace=True, wait=0.01)
         state.remove_member(node=1, replace=False, wait=0.8)
+
+
+def test_a_request_is_not_late_because_a_fast_clock_has_slowed_down() -> None:
+    machine = StoreMachine()
+    with replay(lambda: machine) as state:
+        state.start(size=3, seed=0, deployment={}, limits={}, clients=[], endings=[])
+        system, node = machine.system, machine.system.operator.by_role()[1]
+        with system.injector.nemesis.separate([node], system.operator.others(node)):
+            node.speed = 1.25
+            system.spawn(node.ask("GET", "t1"), 0.1)
+            node.speed, node.drifts = 1.0, 1
+            system.injector.record("clock_drift", node)
+            system.run(asyncio.sleep(3))
