@@ -20,7 +20,7 @@ from impl.testing.faults.points import Place, Point
 from impl.testing.linearizability.requests import Request
 from impl.testing.procedures import backups, members, mistakes, repairs, wrong_commands
 from impl.testing.running.runner import StateMachine
-from impl.testing.scenarios import availability, corruption, endings, impostors, stale_leader
+from impl.testing.scenarios import availability, corruption, endings, impostors, intruders
 from impl.testing.workloads.generator import LARGE_BYTES
 
 Rule = Callable[..., None]
@@ -34,6 +34,19 @@ def released(method: Rule) -> Rule:
     return precondition(lambda machine: machine.is_replaying)(declare(method))
 
 
+def _fault_rule(name: str) -> Rule:
+    """Return one of the rules that inject a fault, which differed only in the faults drawn."""
+
+    def inject(
+        self: ReleasedRules, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
+    ) -> None:
+        system = self.system
+        system.spawn(system.injector.inject(fault, system.node(node), lasts, Random(variant)), wait)
+
+    inject.__name__ = name
+    return released(inject)
+
+
 class ReleasedRules(StateMachine):
     """The base class of ``StoreMachine``."""
 
@@ -42,11 +55,11 @@ class ReleasedRules(StateMachine):
     def _send(self, node: NodeSelector, wait: float, *requests: Request) -> None:
         self.system.spawn(self.system.traffic.request(self.system.node(node), *requests), wait)
 
-    def _inject(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        system = self.system
-        system.spawn(system.injector.inject(fault, system.node(node), lasts, Random(variant)), wait)
+    @precondition(lambda self: not self.system.injector.is_healthy)
+    @released
+    def heal(self) -> None:
+        """End all faults, and check that all nodes recover."""
+        self.system.run(self.system.heal())
 
     @released
     def write_exactly_once(self, key: str, wait: float) -> None:
@@ -93,40 +106,9 @@ class ReleasedRules(StateMachine):
         self._send(node, 0, *(Request.of(b"SET", key, value) for key in (b"t1", b"t2", b"t3")))
         system.keep_busy(0.5, wait)
 
-    @released
-    def process_fault(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        """Stop or freeze a node for ``lasts`` seconds. ``variant`` decides the details."""
-        self._inject(fault, node, lasts, variant, wait)
-
-    @released
-    def network_fault(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        """Cut, delay or break connections of a node."""
-        self._inject(fault, node, lasts, variant, wait)
-
-    @released
-    def connection_fault(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        """Keep peers from reaching a node, although the network works."""
-        self._inject(fault, node, lasts, variant, wait)
-
-    @released
-    def disk_fault(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        """Let the disk of a node fill up, hang, slow down or fail fsyncs."""
-        self._inject(fault, node, lasts, variant, wait)
-
-    @released
-    def clock_fault(
-        self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
-        """Set a node's wall clock wrong, or change the rate of its monotonic clock."""
-        self._inject(fault, node, lasts, variant, wait)
+    process_fault, network_fault = _fault_rule("process_fault"), _fault_rule("network_fault")
+    disk_fault, clock_fault = _fault_rule("disk_fault"), _fault_rule("clock_fault")
+    connection_fault = _fault_rule("connection_fault")
 
     @released
     def outage(
@@ -136,8 +118,8 @@ class ReleasedRules(StateMachine):
 
         The links recover last, so the node returns without knowing what it has missed.
         """
-        self._inject(links, node, lasts + 0.3, variant, 0)
-        self._inject(fault, node, lasts, variant, wait)
+        self.network_fault(links, node, lasts + 0.3, variant, 0)
+        self.process_fault(fault, node, lasts, variant, wait)
 
     @precondition(lambda self: len(self.system.voters()) >= 3)
     @released
@@ -184,7 +166,7 @@ class ReleasedRules(StateMachine):
     def stale_leader(self, node: NodeSelector, wait: float) -> None:
         """Ask a follower to overwrite a committed entry. It must ignore the request."""
         system = self.system
-        system.spawn(stale_leader.overwrite_committed_entry(system, system.node(node)), wait)
+        system.spawn(intruders.overwrite_committed_entry(system, system.node(node)), wait)
 
     @released
     def replace_disk(self, node: NodeSelector, downtime: float, wait: float) -> None:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from itertools import count
 
 from impl.testing.linearizability.requests import Words
-from impl.testing.workloads.plain_client import NotExecuted, UnknownOutcome
 from tests.soak.clients import RedisClient
+from tests.support.plain_client import NotExecuted, UnknownOutcome
 
 TTLS_MS = 4_000, 20_000, 600_000
 TOLERANCE_MS = 1_000

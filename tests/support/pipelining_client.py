@@ -11,7 +11,7 @@ from typing import cast
 from impl.client.connection import Connection, encode
 from impl.store.redis.execution.fair_scheduling import LARGE
 from impl.testing.linearizability.requests import Words
-from impl.testing.workloads.plain_client import (
+from tests.support.plain_client import (
     REPLY_S,
     NotExecuted,
     PlainClient,

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
+from itertools import cycle
+from math import inf
 from random import Random
 from typing import Any
 
+from impl.testing.checks.promptness import WRITE, probe
 from impl.testing.faults.catalog import FAULTS, Nemesis, stale_copy
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.plain_client import NotExecuted, PlainClient, UnknownOutcome
 
 REPORT_S = 20.0
 """The longest that a report may take to appear or to clear. It exceeds the TCP timeout."""
@@ -64,17 +65,6 @@ REPORTS = {
     "drop_messages": Report("no-quorum", is_ready=False),
     "slow_link": Report("slow-link"),
 }
-UNREPORTED = {
-    "blackout": "no node runs that could report it",
-    "partition": "with three nodes it is the same as isolate",
-    "bad_return": "it is a crash followed by a bad disk",
-    "new_ip_address": "without host names it is only a restart",
-    "transfer": "the operator does it",
-    "replace": "the operator does it",
-    "hung_connection": "it does not last: the connection is reopened",
-    "reset_links": "it does not last: the connections are reopened",
-    "reset_connections": "it does not last: the connections are reopened",
-}
 
 
 class WorstCase(Random):
@@ -94,7 +84,7 @@ async def check_reported(
     report, loop = REPORTS[name], operator.loop
     began, begin = loop.time(), stale_copy if name == "stale_copy" else FAULTS[name].begin
     victim.reason = None
-    writing = asyncio.create_task(_keep_writing(PlainClient(operator.ports, Random(1))))
+    writing = asyncio.create_task(_keep_writing(operator.nodes))
     async with begin(Nemesis(operator), victim, WorstCase(1)) as description:
         await asyncio.sleep(lasts_s)
         missing = await _poll(lambda: _missing(operator, report, victim, began), REPORT_S - lasts_s)
@@ -106,15 +96,12 @@ async def check_reported(
     assert is_logged or not report.logged, f"a fault is not logged: {description}"
 
 
-async def _keep_writing(client: PlainClient) -> None:
+async def _keep_writing(nodes: Sequence[ServerNode]) -> None:
     """Write now and then, since the fault of an unused disk cannot be noticed."""
-    try:
-        while True:
-            with suppress(NotExecuted, UnknownOutcome):
-                await client.send([(b"SET", b"now", b"and then")])
+    for node in cycle(nodes):
+        while not await probe(node, [WRITE], inf):
             await asyncio.sleep(POLL_S)
-    finally:
-        client.close()
+        await asyncio.sleep(POLL_S)
 
 
 async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: float = 0) -> str:

@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import closing
-from random import Random
 
-from impl.testing.linearizability.requests import Words
+from impl.client import NOT_DONE
+from impl.client.connection import Connection
+from impl.testing.linearizability.requests import Error, Words, parsed
 from impl.testing.simulator import disk, network
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.plain_client import NotExecuted, PlainClient, UnknownOutcome
+from impl.testing.workloads.client import REPLY_S
 
 ROUND_TRIPS, FSYNCS = 5, 3
 """A client connects and asks, a follower forwards, and the leader replicates after another entry.
@@ -23,6 +24,7 @@ ROUND_TRIPS, FSYNCS = 5, 3
 BATCHING_S = 0.011
 PAUSES_S = 0.1, 0.3, 0.6, 1, 2, 4, 8, 12
 """The pauses between attempts, while hung connections and other remains of faults time out."""
+FAILURES = {*NOT_DONE, "UNKNOWN", "OOM"}
 WRITE, READ = (b"SET", b"probe", b"1"), (b"GET", b"probe")
 
 
@@ -34,18 +36,21 @@ def limit_s(loop: NetworkLoop) -> float:
 
 async def probe(node: ServerNode, commands: Sequence[Words], within_s: float) -> str:
     """Send commands one by one; describe the first that fails or is late, or return ""."""
-    loop = node.machine.loop
-    with closing(PlainClient([node.clients], Random(0))) as client:
-        for words in commands:
-            began, request = loop.now, f"{words[0].decode()} at {node}"
-            try:
-                await client.send([words])
-            except NotExecuted:
-                return f"{request} is refused"
-            except UnknownOutcome:
-                return f"{request} has an unknown outcome"
-            if loop.now - began > within_s:
-                return f"{request} takes {loop.now - began:.3f} s, more than {within_s:.3f} s"
+    loop, began, request = node.machine.loop, node.machine.loop.now, f"a connection to {node}"
+    try:
+        async with asyncio.timeout(REPLY_S) as timeout:
+            with closing(await Connection.open(f"127.0.0.1:{node.clients}")) as connection:
+                for words in commands:
+                    timeout.reschedule(began + REPLY_S)
+                    request = f"{words[0].decode()} at {node}"
+                    if isinstance(reply := parsed(*await connection.ask_all([words])), Error):
+                        assert reply.code in FAILURES, f"a valid command was refused: {reply}"
+                        return f"{request} gives {reply}"
+                    if (took_s := loop.now - began) > within_s:
+                        return f"{request} takes {took_s:.3f} s, more than {within_s:.3f} s"
+                    began = loop.now
+    except OSError:
+        return f"{request} gets no reply"
     return ""
 
 

@@ -10,9 +10,8 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from inspect import signature
-from typing import Annotated, Any, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, get_origin, get_type_hints
 
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Loop
@@ -26,34 +25,13 @@ from spec.recovery.identity import ClusterId, is_incarnation, member_of
 from spec.state import Configuration, Log, Server, ServerId
 
 
-class Shape(Enum):
-    """What a property of ``spec`` quantifies over: a step, or servers, past facts, or both."""
-
-    STEP = auto()
-    PRESENT = auto()
-    HISTORY = auto()
-    PRESENT_AND_HISTORY = auto()
-
-
 def parameter_kinds(prop: SpecProperty) -> tuple[Any, ...]:
     """Return the annotations of a property's parameters, in order."""
     hints = get_type_hints(prop.predicate, include_extras=True)
     return tuple(kind for name, kind in hints.items() if name != "return")
 
 
-def shape_of(prop: SpecProperty) -> Shape:
-    """Return the shape of a property, from its signature alone."""
-    kinds = parameter_kinds(prop)
-    if kinds == (Step,):
-        return Shape.STEP
-    history = set(get_args(Fact))
-    if not history & set(kinds):
-        return Shape.PRESENT
-    return Shape.HISTORY if set(kinds) <= history else Shape.PRESENT_AND_HISTORY
-
-
 KINDS = {prop.name: parameter_kinds(prop) for prop in PROPERTIES + WITNESSES}
-SHAPES = {prop.name: shape_of(prop) for prop in PROPERTIES + WITNESSES}
 
 
 def cases(
@@ -97,8 +75,8 @@ def choices(
 
 
 IN_FORCE = [prop for prop in PROPERTIES if prop.in_force(SERVER)]
-ON_STEPS = [prop for prop in IN_FORCE if SHAPES[prop.name] is Shape.STEP]
-ON_STATES = [prop for prop in IN_FORCE if SHAPES[prop.name] is not Shape.STEP]
+ON_STEPS = [prop for prop in IN_FORCE if KINDS[prop.name] == (Step,)]
+ON_STATES = [prop for prop in IN_FORCE if prop not in ON_STEPS]
 
 
 @dataclass(slots=True)

@@ -1,20 +1,35 @@
-"""What is drawn once for each example: its deployment, its limits and its clients."""
+"""What is drawn once for each example: its deployment, limits, clients and endings."""
 
 from __future__ import annotations
 
 import textwrap
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
-from impl.store.server.limits import ServerLimits
 from impl.testing.example import small_limits
 from impl.testing.example.deployment import Deployment
 from impl.testing.workloads.traffic import LOCKS, draw_clients
 
+SHORT_ENDINGS = {
+    "stale leader": 0.5,
+    "snapshot without a write": 0.5,
+    "follower fails": 0.35,
+    "leader fails": 0.5,
+}
+"""Scenarios of ``scenarios.endings``, with the share of the examples that have each."""
+LONG_ENDINGS = (
+    *3 * ("copy of a single node", "disk lost without a quorum"),
+    *2 * ("long partition", "fast clock"),
+    *("fault is reported", "file is lost", "wrong commands"),
+    *3 * ("disk lost beside a stuck addition",),
+)
+"""Most examples have one of these."""
+BLACKOUT = "blackout"
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True)
 class Setup:
     """The choices of one example. The default is the plainest, towards which a failure shrinks."""
 
@@ -23,6 +38,8 @@ class Setup:
     """Values by their path in ``ServerLimits``, or by the full name of a constant."""
     clients: Sequence[str] = ()
     """Names of ``workloads.traffic.CLIENTS``."""
+    endings: Sequence[str] = ()
+    """What happens once the cluster has healed."""
 
     @classmethod
     def draw(cls, seed: int) -> Setup:
@@ -32,7 +49,9 @@ class Setup:
         clients = draw_clients(random)
         if "store.quota" in limits and "large values" not in clients:
             clients.append("large values")  # small ones would never reach it
-        setup = cls(deployment, limits, clients)
+        shares = SHORT_ENDINGS | {random.choice(LONG_ENDINGS): 0.8, BLACKOUT: 0.6}
+        endings = [name for name in shares if random.random() < shares[name]]
+        setup = cls(deployment, limits, clients, endings)
         return setup.keeping_all_keys() if LOCKS in clients else setup
 
     def usable_clients(self) -> list[str]:
@@ -43,16 +62,11 @@ class Setup:
     def keeping_all_keys(self) -> Setup:
         """Return the same choices, except those that would delete or refuse other keys."""
         limits = {path: value for path, value in self.limits.items() if path != "store.quota"}
-        return Setup(self.deployment, limits, [name for name in self.clients if name != "flushes"])
-
-    def server_limits(self) -> ServerLimits:
-        """Return the limits of all servers."""
-        return small_limits.server_limits(self.limits)
+        return replace(self, limits=limits, clients=[c for c in self.clients if c != "flushes"])
 
     def as_arguments(self) -> dict[str, Any]:
         """Return the choices as the arguments of ``StoreMachine.start``."""
-        deployment = self.deployment.choices()
-        return {"deployment": deployment, "limits": {**self.limits}, "clients": [*self.clients]}
+        return vars(self) | {"deployment": self.deployment.choices()}
 
     def __str__(self) -> str:
         lines = [f"{name.title()}: {value}" for name, value in self.as_arguments().items()]

@@ -8,13 +8,12 @@ from contextlib import ExitStack, closing
 from random import Random
 from typing import Literal, TypeVar
 
-from impl.testing.checks import promptness, recovery
+from impl.testing.checks import recovery
 from impl.testing.checks.cluster_time import ClusterTime
 from impl.testing.checks.properties import Monitor
 from impl.testing.example import small_limits
 from impl.testing.example.deployment import Installer
 from impl.testing.example.setup import Setup
-from impl.testing.faults.catalog import CLOCK_OFFSETS_MS, cut_power
 from impl.testing.faults.injection import ONSET_S, Injector
 from impl.testing.faults.points import Place, Point
 from impl.testing.linearizability.history import History
@@ -41,12 +40,9 @@ from spec.recovery.identity import ClusterId, is_incarnation
 T = TypeVar("T")
 NodeSelector = int | Literal["leader"]
 """The leader, or the position of a node counted from 1, modulo the number of nodes."""
-Scenario = Callable[["System"], Awaitable[None]]
 
 HEARTBEAT = "100ms"
 """Idle heartbeats are much of the cost of an example."""
-OUTAGE_S = 10, 30
-"""Long enough for an unbounded backoff to grow to seconds. A fixed time could just match one."""
 PROBE_BYTES = 1000
 """The room that the checks need below a quota."""
 
@@ -57,9 +53,9 @@ class System:
     Methods with a ``wait`` start their work in the background, and let that much time pass.
     """
 
-    def __init__(self, size: int, seed: int, setup: Setup | None = None) -> None:
+    def __init__(self, size: int, seed: int, setup: Setup) -> None:
         self._stack = ExitStack()
-        self.seed, self.setup = seed, setup or Setup.draw(seed)
+        self.seed, self.setup = seed, setup
         self._stack.enter_context(small_limits.constants(self.setup.limits))
         self._simulation = self._stack.enter_context(simulate(seed))
         self._random = Random(seed)
@@ -67,14 +63,14 @@ class System:
         self.timeline = Timeline(loop)
         self.note = self.timeline.note
 
-        deployment, self.limits = self.setup.deployment, self.setup.server_limits()
+        deployment, self.limits = self.setup.deployment, small_limits.server_limits(setup.limits)
         settings = {"heartbeat": HEARTBEAT, "request_timeout": deployment.request_timeout}
         self.operator = operator = Operator(loop, self._simulation.disks, size, **settings)
         self.installer = Installer(deployment, self._simulation, operator)
 
         self.committed_log = log = CommittedLog(operator, self.limits.store)
         self.history = History(log, self.limits, self.timeline)
-        self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), Random(seed))
+        self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), seed)
         self._background = Background(loop)
         self.injector = Injector(operator, self._background, self.traffic, self.timeline)
         self.injector.hiccups = deployment.hiccups()
@@ -86,7 +82,7 @@ class System:
         # The action properties take a sixth of the time, and are about the proved rules.
         self._properties = Monitor(loop, checks_steps=seed % 4 == 0)
         self._monitors: dict[Node, tuple[DiskModel, ReadMonitor, CommitNoticeMonitor]] = {}
-        self._disk_use: dict[Node, DiskUse] = {}
+        self.disk_use: dict[Node, DiskUse] = {}
         self._prepared_entries = PreparedEntries(log, self.history)
         MessageMonitor(operator)
         MemberChangeMonitor(operator)
@@ -97,13 +93,15 @@ class System:
         self._cluster_id: ClusterId | None = None
         self.may_report_data_loss = False
         """Whether a copy of a directory may have run."""
+        self.endings_begun: list[str] = []
+        """A failure is repeated without the others, which would only make shrinking slow."""
 
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
         node.on_start += watch_deadlines, self._prepared_entries.watch
         disk = DiskModel(self._simulation, node, self.timeline)
         self._monitors[node] = disk, ReadMonitor(self.loop, node), CommitNoticeMonitor(node)
-        self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)
+        self.disk_use[node] = DiskUse(node, self.limits.wal_bytes)
 
     def _on_point(self, point: Point) -> None:
         """Try a recovery at many more file operations than the faults can fall on."""
@@ -181,15 +179,12 @@ class System:
             self.injector.disturbances.add("procedure")
             self.run(procedure)
 
-    def close(self, failure: BaseException | None, *scenarios: Scenario) -> None:
-        """End the example, and explain any failure.
-
-        Unless it has failed, the final checks run, and among them the scenarios.
-        """
+    def close(self, failure: BaseException | None, end: Callable[[System], Work]) -> None:
+        """Run the ``end`` of the example unless it has failed, and explain any failure."""
         with self._stack:
             try:
                 if failure is None:
-                    self.run(self._finish(scenarios))
+                    self.run(end(self))
             except Exception as error:
                 failure = error
                 raise
@@ -235,7 +230,7 @@ class System:
         self.note("all faults end")
         await self.injector.end_all()
         await self.traffic.finish()
-        await self._check_recovered()
+        await self.check_recovered()
         self.injector.is_healthy = True
 
     async def settle(self) -> None:
@@ -244,46 +239,7 @@ class System:
         self.injector.hiccups = set()
         await recovery.check_quiet(self.loop, self.voters())
 
-    async def _finish(self, scenarios: Sequence[Scenario]) -> None:
-        """Heal, and check that the disks have all that was acknowledged, and little else."""
-        await self.settle()
-        if self.setup.deployment.wire_version is None and not self.injector.wrong_clocks:
-            await self.time.check_corrected(self.node("leader"))
-        for scenario in scenarios:
-            await scenario(self)
-        await self.traffic.disconnect()
-        await self._make_room()  # the session's last retry may have been its write's first run
-        await promptness.check_prompt(self.loop, self.voters())
-        await recovery.check_resources(self.loop, self.voters())
-        await recovery.check_compacted(self.loop, self.voters(), self.limits.node.compaction)
-        await recovery.check_metadata_stored(self.loop, self.voters())
-        await recovery.check_listed_peers(self.loop, self.voters())
-        await self.node(self.seed).ask("RAFT", "COMPACT")  # so that one starts from a snapshot
-        await self._black_out()
-        await self._check_recovered()
-
-    async def _black_out(self) -> None:
-        """Cut the power of all nodes. One returns first, perhaps by far, and with a wrong clock."""
-        injector, random, voters = self.injector, self._random, self.voters()
-        self.note("all nodes lose power")
-        for node in self.operator.nodes:
-            injector.record("blackout", node)
-            cut_power(node, random)
-            self._disk_use[node].check_journal()
-        first = random.choice([node for node in voters if node in injector.wrong_clocks] or voters)
-        if len(voters) >= 3:
-            first.clock_offset_ms = random.choice(CLOCK_OFFSETS_MS)
-            injector.record("clock_jump", first)
-        self.note(f"{first} starts first, with a wall clock ahead by {first.clock_offset_ms} ms")
-        unanswered = {(str(first), str(node)) for node in voters if node is not first}
-        with injector.nemesis.partition(unanswered if random.random() < 0.3 else set()):
-            first.start()
-            await asyncio.sleep(random.choice([0, 0.25, random.uniform(*OUTAGE_S)]))
-        for node in self.operator.nodes:
-            node.start()
-        await recovery.check_reconnected(self.loop, voters)
-
-    async def _check_recovered(self) -> None:
+    async def check_recovered(self) -> None:
         """Compare all that a write could repair, and only then check that the nodes serve."""
         nodes = self.operator.nodes
         await agree(self.loop, nodes)
@@ -292,21 +248,21 @@ class System:
         await self.traffic.check_listeners()
         await self.time.check_expired_keys_go(self.node("leader"))
 
-        await self._make_room()
+        await self.make_room()
         await asyncio.gather(*map(self._check_serves, self.voters()))
         self.stop_removed()
         await agree(self.loop, nodes)
         await recovery.check_queues(self.loop, self.voters())
         await recovery.check_descriptors(self.loop, nodes)
-        await recovery.check_closed_connections(self.loop)
         recovery.check_logs(self.loop.log, allow_data_loss=self.may_report_data_loss)
         self.check_properties()
         self.check_history()
         self.check_cluster_id()
         self.time.check_not_ahead()
-        await self._make_room()  # a write whose client has given up may have come late
+        await self.make_room()  # a write whose client has given up may have come late
 
-    async def _make_room(self) -> None:
+    async def make_room(self) -> None:
+        """Delete the clients' keys if the quota could refuse the writes of a check."""
         quota = self.limits.store.quota
         if quota and self.history.latest.used_bytes + PROBE_BYTES > quota:
             await self.traffic.make_room(self.node("leader"))

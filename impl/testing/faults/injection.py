@@ -99,7 +99,7 @@ class Injector:
         """Keep a fault active at the leader until another is elected. Clients write there in vain.
 
         The node returns at once, so that its log conflicts with its successor's. Or it returns
-        after a compaction, so that a snapshot covers the writes that it has not answered.
+        after a compaction.
         """
         loop = self._cluster.loop
         if not await until(loop, self._leaders, ELECTION_S):
@@ -116,9 +116,13 @@ class Injector:
             await asyncio.sleep(details.choice(REACTION_S))
             for successor in self._leaders() if details.random() < 0.5 else ():
                 if successor is not leader:
-                    await self._traffic.burst(successor, details.choice([0, 4, 12]))
-                    with suppress(TimeoutError):
-                        await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
+                    await self.write_and_compact(successor, details.choice([0, 4, 12]))
+
+    async def write_and_compact(self, successor: ServerNode, writes: int) -> None:
+        """Let a snapshot cover the writes that a failed leader has not answered."""
+        await self._traffic.burst(successor, writes)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
 
     async def until_replicating(self, leader: ServerNode) -> None:
         """Wait briefly until a follower has an entry that its leader has not committed."""

@@ -40,6 +40,7 @@ from impl.testing.observation.timeline import Timeline
 
 TOLERANCE_MS = 300
 """By how much the cluster's time may differ from true time."""
+NOT_LINEARIZABLE = "not linearizable"
 DAY_MS = 86_400_000
 CONTEXT = 20
 """A failure shows so many operations at most."""
@@ -282,8 +283,9 @@ class History:
         )
         recent = sorted(overlapping[-CONTEXT:], key=lambda each: each.sent_s)
         state = _describe({at: version.live(at) for at in version.records})
-        lines = [f"not linearizable: {problem}", f"At index {version.index} the store has {state}."]
-        raise AssertionError("\n".join([*lines, "The requests that were open:", *map(str, recent)]))
+        lines = [f"At index {version.index} the store has {state}.", "The requests that were open:"]
+        lines += map(str, recent)
+        raise AssertionError("\n".join([f"{NOT_LINEARIZABLE}: {problem}", *lines]))
 
 
 def _merged(assignments: Set[Assignment]) -> set[Assignment]:

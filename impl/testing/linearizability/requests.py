@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import re
+from dataclasses import asdict, dataclass, field
 from enum import Enum, auto
 from hashlib import sha1
 from math import inf
@@ -155,6 +156,12 @@ class Operation:
         assert not (text == TOO_SLOW and is_quick), f"a quick script times out:\n{self}"
         assert not (text == TOO_LARGE and is_small), f"a small script is too large:\n{self}"
 
+    def as_arguments(self) -> dict[str, object]:
+        """Return it as the arguments of ``StoreMachine.send_request``, without the defaults."""
+        options = asdict(self.request).items() - asdict(Request(())).items()
+        arguments = dict(sorted(options)) | {"commands": [*map(text_of, self.request.commands)]}
+        return arguments | ({"database": min(self.databases)} if min(self.databases) else {})
+
     def __str__(self) -> str:
         database = " or ".join(map(str, sorted(self.databases)))
         where = f"{self.where}, database {database}" if database != "0" else self.where
@@ -167,6 +174,16 @@ class Operation:
 def name_of(words: Words) -> str:
     """Return the name of a command, as the store's table has it."""
     return words[0].decode().lower()
+
+
+def text_of(words: Words) -> str:
+    """Return a command as one line, with the padding of a large value as in "1000x{696}"."""
+    return re.sub("x{9,}", lambda run: f"x{{{len(run[0])}}}", b" ".join(words).decode())
+
+
+def words_in(text: str) -> Words:
+    """Return the command for a line of ``text_of``."""
+    return tuple(re.sub(r"x\{(\d+)\}", lambda run: int(run[1]) * "x", text).encode().split())
 
 
 def parsed(reply: object) -> object:

@@ -9,29 +9,12 @@ from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Machine
 
-RELEASED_MESSAGES = frozenset(
-    {
-        "RequestVote",
-        "PreVote",
-        "AppendEntries",
-        "InstallSnapshot",
-        "TimeoutNow",
-        "ReadIndexRequest",
-        "RequestVoteResponse",
-        "PreVoteResponse",
-        "AppendEntriesSuccess",
-        "AppendEntriesMismatch",
-        "StaleTerm",
-        "ReadIndexResponse",
-        "Forward",
-        "ForwardDone",
-        "ForwardApplied",
-        "ForwardFailed",
-        "FetchSnapshot",
-        "SnapshotPiece",
-        "Health",
-    }
-)
+RELEASED_MESSAGES = {
+    *("RequestVote", "RequestVoteResponse", "PreVote", "PreVoteResponse", "TimeoutNow"),
+    *("AppendEntries", "AppendEntriesSuccess", "AppendEntriesMismatch", "StaleTerm"),
+    *("InstallSnapshot", "FetchSnapshot", "SnapshotPiece", "ReadIndexRequest", "ReadIndexResponse"),
+    *("Forward", "ForwardDone", "ForwardApplied", "ForwardFailed", "Health"),
+}
 """The messages of wire versions 6 and 7."""
 
 

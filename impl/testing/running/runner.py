@@ -115,7 +115,7 @@ def run(
                 reached[situation] += 1
                 hypothesis.event(situation)
         elif failure is not None:
-            calls = instance.recorded_calls
+            calls: Sequence[Call] = instance.recorded_calls
             if Phase.shrink in given.phases:
                 failure, calls = _shrunk(machine, instance, failure)
             if saved is not None:

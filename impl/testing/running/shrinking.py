@@ -34,7 +34,7 @@ class Shrinker:
         self._initial = [call for call in calls if call.is_initial]
         self._steps: Sequence[Call] = [call for call in calls if not call.is_initial]
         self._choices: Sequence[Choice] = [(n, item) for n in in_full for item in in_full[n]]
-        self._failures: dict[tuple[Call | Choice, ...], Exception | None] = {}
+        self._failures: dict[tuple[object, ...], Exception | None] = {}
 
     def shrink(self, spelled_out: Sequence[Call]) -> tuple[Exception | None, list[Call]]:
         """Return a like failure, unless the example does not fail again, and the calls for it.

@@ -6,13 +6,12 @@ import asyncio
 from math import inf
 from random import Random
 
-from impl.testing.checks import promptness, recovery
+from impl.testing.checks import promptness
 from impl.testing.checks.promptness import READ, WRITE
 from impl.testing.example.system_under_test import System
 from impl.testing.faults.catalog import reset_links_of
 from impl.testing.faults.injection import HOLD_UP_MESSAGES
 from impl.testing.observation.situations import Situation
-from impl.testing.simulator.clusters import agree
 from impl.testing.simulator.nodes import ServerNode
 
 FAULTS = [
@@ -32,22 +31,12 @@ def can_check(system: System) -> bool:
     return len(system.voters()) >= 3
 
 
-async def check(system: System, random: Random) -> None:
-    """Let a follower of a healed cluster fail, and then the leader or the quorum that it needs."""
-    await _settle(system)
-    await fail_one_follower(system, random.choice(FAULTS), 0.1, system.seed)
-    await _settle(system)
+async def fail_leader_or_quorum(system: System, random: Random) -> None:
+    """Let the leader of a healed cluster fail, or the quorum that it needs."""
     if len(system.voters()) >= 4 and random.random() < 0.6:
         await _fail_quorum(system, random.choice(QUORUM_FAULTS), random)
     else:
         await fail_leader(system, random.choice(LEADER_FAULTS), system.seed)
-    await _settle(system)
-
-
-async def _settle(system: System) -> None:
-    await system.traffic.finish()
-    await agree(system.loop, system.voters())
-    await recovery.check_quiet(system.loop, system.voters())
 
 
 async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
@@ -92,9 +81,8 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
     await system.injector.until_replicating(leader)
     async with system.injector.during(fault, leader, Random(variant)) as description:
         successor = await _await_successor(system, others, description)
-        if fault in HOLD_UP_MESSAGES:  # it returns to a snapshot of writes that it has not answered
-            await system.traffic.insist(successor, system.traffic.writing(b"failover"))
-            await successor.ask("RAFT", "COMPACT")
+        if fault in HOLD_UP_MESSAGES:
+            await system.injector.write_and_compact(successor, 4)
             reset_links_of(system.loop, leader)
         await promptness.check_prompt(system.loop, others)
 

@@ -1,7 +1,7 @@
-"""The last scenario of an example, which needs a healed cluster and no other fault.
+"""The end of an example: it heals, runs the endings of its setup, and passes the final checks.
 
-``tests/impl`` runs each of them on a fresh cluster. Here it meets what the example has left behind,
-at a moment when the cluster has healed anyway.
+The endings need a healed cluster. ``tests/impl`` runs each of them on a fresh one; here it meets
+what the example has left behind.
 """
 
 from __future__ import annotations
@@ -10,52 +10,74 @@ import asyncio
 from random import Random
 
 from impl.store.data.revisions import ALL
-from impl.testing.checks import fault_reports
+from impl.testing.checks import fault_reports, promptness, recovery
 from impl.testing.checks.cluster_time import CLOCK_FAULTS
+from impl.testing.example.setup import BLACKOUT, LONG_ENDINGS
 from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.faults.catalog import CLOCK_OFFSETS_MS, cut_power
 from impl.testing.faults.injection import ELECTION_S
 from impl.testing.procedures import members, mistakes, wrong_commands
-from impl.testing.scenarios import availability, corruption, stale_leader
+from impl.testing.scenarios import availability, corruption, intruders
+from impl.testing.simulator.clusters import agree
 from impl.testing.simulator.nodes import ServerNode
 from impl.testing.workloads.cache import cut_off_s
 from impl.testing.workloads.traffic import SILENCE_S
 
-ENDINGS = (
-    *3 * ("copy of a single node", "disk lost without a quorum"),
-    *2 * ("long partition", "fast clock"),
-    *("fault is reported", "file is lost", "wrong commands"),
-    *3 * ("disk lost beside a stuck addition",),
-)
+OUTAGE_S = 10, 30
+"""Long enough for an unbounded backoff to grow to seconds. A fixed time could just match one."""
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
 
 
-async def run_one(system: System) -> None:
-    """Run the scenario that the example's seed stands for, if the cluster can spare a node.
+async def finish(system: System) -> None:
+    """Check that the cluster recovers, and that its disks have all they must, and little else."""
+    loop = system.loop
+    await system.settle()
+    if system.setup.deployment.wire_version is None and not system.injector.wrong_clocks:
+        await system.time.check_corrected(system.node("leader"))
+    await recovery.check_closed_connections(loop)
+    await _run_endings(system)
+    await system.traffic.disconnect()
+    await system.make_room()  # the session's last retry may have been its write's first run
+    await promptness.check_prompt(loop, system.voters())
+    await recovery.check_resources(loop, system.voters())
+    await recovery.check_compacted(loop, system.voters(), system.limits.node.compaction)
+    await recovery.check_metadata_stored(loop, system.voters())
+    await recovery.check_listed_peers(loop, system.voters())
+    await recovery.check_closed_connections(loop)
+    system.check_history()
+    await _cut_all_power(system, system.details(BLACKOUT))
 
-    Before it come those that every example has: a stale leader, a snapshot without a write, and
-    the faults that must leave the cluster available.
-    """
-    random = system.details("ending")
-    await stale_leader.overwrite_committed_entry(system, system.node(system.seed))
-    if "caches" in system.setup.clients and len(system.voters()) >= 3:
-        await members.compact(system, system.operator.by_role()[1])
-        await asyncio.sleep(SILENCE_S)
-    if not availability.can_check(system):
-        return
-    await availability.check(system, random)
-    ending = random.choice(ENDINGS)
-    system.note(f"the last scenario: {ending}")
-    if system.operator.joining:
-        await members.grow(system, as_learner=False)
-    await _run(system, ending, random)
-    await system.heal()
+
+async def _run_endings(system: System) -> None:
+    for ending in system.setup.endings:
+        if ending == "stale leader" or (ending != BLACKOUT and availability.can_check(system)):
+            system.endings_begun.append(ending)
+            await system.traffic.finish()
+            await agree(system.loop, system.voters())
+            await recovery.check_quiet(system.loop, system.voters())
+            system.note(f"the ending: {ending}")
+            if ending in LONG_ENDINGS and system.operator.joining:
+                await members.grow(system, as_learner=False)
+            await _run(system, ending, system.details(ending))
+    if system.endings_begun:
+        await system.heal()
 
 
 async def _run(system: System, ending: str, random: Random) -> None:
     selector = random.randint(1, 5)
     node = system.node(selector)
     match ending:
+        case "stale leader":
+            await intruders.overwrite_committed_entry(system, node)
+        case "snapshot without a write":
+            await members.compact(system, system.operator.by_role()[1])
+            await asyncio.sleep(SILENCE_S)
+        case "follower fails":
+            fault = random.choice(availability.FAULTS)
+            await availability.fail_one_follower(system, fault, 0.1, system.seed)
+        case "leader fails":
+            await availability.fail_leader_or_quorum(system, random)
         case "disk lost without a quorum":
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
@@ -77,6 +99,36 @@ async def _run(system: System, ending: str, random: Random) -> None:
             await corruption.corrupt_while_running(system, node, random)
         case "wrong commands":
             await wrong_commands.send_all(system, selector)
+        case _:
+            raise ValueError(f"there is no ending {ending!r}")
+
+
+async def _cut_all_power(system: System, random: Random) -> None:
+    """After a blackout, one node returns first, perhaps by far, and with a wrong clock."""
+    injector, voters = system.injector, system.voters()
+    if returns := BLACKOUT in system.setup.endings:
+        system.endings_begun.append(BLACKOUT)
+        await random.choice(voters).ask("RAFT", "COMPACT")  # so that one starts from a snapshot
+    system.note("all nodes lose power")
+    for node in system.operator.nodes:
+        injector.record("blackout", node)
+        cut_power(node, random)
+        system.disk_use[node].check_journal()
+    if not returns:
+        return
+    first = random.choice([node for node in voters if node in injector.wrong_clocks] or voters)
+    if len(voters) >= 3:
+        first.clock_offset_ms = random.choice(CLOCK_OFFSETS_MS)
+        injector.record("clock_jump", first)
+    system.note(f"{first} starts first, with a wall clock ahead by {first.clock_offset_ms} ms")
+    unanswered = {(str(first), str(node)) for node in voters if node is not first}
+    with injector.nemesis.partition(unanswered if random.random() < 0.3 else set()):
+        first.start()
+        await asyncio.sleep(random.choice([0, 0.25, random.uniform(*OUTAGE_S)]))
+    for node in system.operator.nodes:
+        node.start()
+    await recovery.check_reconnected(system.loop, voters)
+    await system.check_recovered()
 
 
 async def _cut_off_for_long(system: System, node: ServerNode, random: Random) -> None:

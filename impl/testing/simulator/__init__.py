@@ -9,7 +9,6 @@
 ``threads``            runs disk jobs on real threads, in lockstep
 ``filesystem``         what a power loss or a failed fsync leaves of real files
 ``disk``               slow, hung, full and failing disks
-``disks``              applies those faults to the file operations of each machine
 ``log_capture``        the log lines of all nodes
 ``scripts``            runs Lua scripts without a child process
 ``nodes``              a server or a replica under a supervisor

@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 from impl.consensus.membership import recovery_commands
 from impl.consensus.membership.change_commands import Refusal
 from impl.errors import OutcomeUnknown
-from impl.testing.simulator.disks import Disks
+from impl.testing.simulator.filesystem import Disks
 from impl.testing.simulator.names import DOMAIN
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import EmbeddedNode, M, Node, ReplicaNode, ServerNode

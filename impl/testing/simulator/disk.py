@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from random import Random
 
-from impl.testing.simulator.filesystem import DurableFile
-
 LATENCY_S = 0.001, 0.004
 """The range of the latency of one job, such as a write with its fsync."""
 
@@ -31,7 +29,7 @@ class Disk:
     """If set, fsync fails for some files, and this is called each time."""
     bad_share: float = 0.5
     """The share of files that lie on a bad part of the disk."""
-    tested: set[DurableFile] = field(default_factory=set)
+    tested: set[object] = field(default_factory=set)
     failed_fsyncs: int = 0
     before_operation: Callable[[str, str], None] | None = None
     """If set, it is called before each file operation, with its name and its path."""
@@ -60,7 +58,7 @@ class Disk:
         self.free_pages -= 1
         return not self.is_full or self.free_pages >= 0
 
-    def fails(self, stored: DurableFile) -> bool:
+    def fails(self, stored: object) -> bool:
         """Return whether to fail this fsync. Like a remapped sector, a file fails only once."""
         if self.on_failure is None or stored in self.tested:
             return False

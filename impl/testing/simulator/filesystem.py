@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import mmap
 import os
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
@@ -22,6 +23,8 @@ from typing import Any
 from weakref import finalize
 
 import apsw
+
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE
 
 F_FULLFSYNC = 51
 PAGE = 4096
@@ -62,10 +65,11 @@ class DurableFile:
         return ZEROS if content == ZEROS else content
 
 
-class FileSystem(apsw.VFS):
+class Disks(apsw.VFS):
     """Tracks what is durable below a root directory, which is durable itself.
 
     It intercepts the file operations of the whole process, including SQLite's, until it is closed.
+    Each operation meets the faults of its own machine's disk.
     """
 
     def __init__(self, root: Path) -> None:
@@ -74,14 +78,6 @@ class FileSystem(apsw.VFS):
         self._cleanup = ExitStack()
         self._stored: dict[int, DurableFile] = {}
         self._sweep_above = SWEEP_FILES
-        self.steps = 0
-        """How many writes, renames, removals and fsyncs there were."""
-        self.fails_at: int | None = None
-        """The number of the step that fails for lack of space."""
-        self.syncs = 0
-        """How many fsyncs of files there were."""
-        self.sync_fails_at: int | None = None
-        """The number of the fsync that fails."""
         self.on_sync: Callable[[], None] = lambda: None
         """Called whenever something has become durable."""
         rename, unlink = Path.rename, Path.unlink
@@ -97,6 +93,7 @@ class FileSystem(apsw.VFS):
             unlink(path, missing_ok)
 
         self._patch(os, "fsync", self._fsync)
+        self._patch(mmap, "mmap", _Mapped)
         self._patch(Path, "rename", watched_rename)
         self._patch(Path, "unlink", watched_unlink)
 
@@ -124,17 +121,23 @@ class FileSystem(apsw.VFS):
 
     def before_operation(self, name: str, path: str) -> None:
         """Raise ``OSError`` if the process ends before this write, fsync, rename or removal."""
+        if (machine := CURRENT_MACHINE.get()) is None:
+            return
+        if machine.disk.before_operation and not machine.has_crashed:
+            machine.disk.before_operation(name, path)
+        if machine.has_crashed:
+            raise OSError(errno.EIO, "Input/output error")
 
     def step(self) -> None:
-        """Count a file operation, and raise ENOSPC if it is the one that was chosen to fail."""
-        self.steps += 1
-        if self.steps == self.fails_at:
+        """Raise ENOSPC if the machine's disk has no room for a file operation."""
+        machine = CURRENT_MACHINE.get()
+        if machine is not None and not machine.disk.take_page():
             raise OSError(errno.ENOSPC, "No space left on device")
 
     def fails(self, stored: DurableFile) -> bool:
         """Return whether this fsync of a file fails."""
-        self.syncs += 1
-        return self.syncs == self.sync_fails_at
+        machine = CURRENT_MACHINE.get()
+        return machine is not None and machine.disk.fails(stored)
 
     # --- Durability -----------------------------------------------------------------------------
 
@@ -244,10 +247,21 @@ class FileSystem(apsw.VFS):
         self.unregister()
 
 
+class _Mapped(mmap.mmap):
+    """A mapped file. Writing to it on a full disk kills the process with SIGBUS."""
+
+    def __setitem__(self, place: Any, value: Any) -> None:
+        machine = CURRENT_MACHINE.get()
+        if machine is not None and not machine.disk.take_page():
+            machine.is_dead = True
+            machine.loop.errors.append(f"{machine.name} gets SIGBUS: its mapped file has no room")
+        super().__setitem__(place, value)
+
+
 class _File(apsw.VFSFile):
     """A file that SQLite has opened."""
 
-    def __init__(self, files: FileSystem, name: Any, flags: list[int]) -> None:
+    def __init__(self, files: Disks, name: Any, flags: list[int]) -> None:
         self._files = files
         filename = name.filename() if isinstance(name, apsw.URIFilename) else name
         super().__init__(BASE_VFS, name, flags)

@@ -33,7 +33,7 @@ from impl.store.server.limits import ServerLimits
 from impl.store.server.server import StoreServer
 from impl.testing.simulator import certificates
 from impl.testing.simulator.disk import Disk
-from impl.testing.simulator.disks import Disks
+from impl.testing.simulator.filesystem import Disks
 from impl.testing.simulator.names import SimulatedResolver
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.scripts import InProcess
@@ -217,6 +217,7 @@ class Node(ABC):
             log.critical("exited: %s", reason)
             if not (self.may_fail or any(words in reason for words in EXPECTED_FAILURES)):
                 self._loop.report(f"{self} exited: {reason}", machine.fatal_error)
+            machine.fatal_error = None  # its frames would keep the process's files open
             self._loop.call_later(RESTART_S, self._restart, machine, context=self._loop.outside)
 
     def _mark_dead(self) -> None:
@@ -257,7 +258,7 @@ class Node(ABC):
     # --- The files ------------------------------------------------------------------------------
 
     def lose_power(self, *, are_names_durable: bool = False, kept_share: float = 0) -> None:
-        """Kill the process, and discard what was not fsynced; see ``FileSystem.cut``."""
+        """Kill the process, and discard what was not fsynced; see ``Disks.cut``."""
         self.kill()
         if kept_share:
             self._disks.write_back(self.place, lambda: self.disk.random.random() < kept_share)

@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeVar
 from unittest.mock import patch
 from uuid import UUID
 
-from impl.testing.simulator.disks import Disks
+from impl.testing.simulator.filesystem import Disks
 from impl.testing.simulator.network import NetworkLoop
 
 T = TypeVar("T")
@@ -56,7 +56,10 @@ def open_simulation(seed: int) -> Iterator[Simulation]:
         disks = stack.enter_context(closing(Disks(Path(directory).resolve())))
         stack.enter_context(_deferred_collection(disks.root))
         loop = NetworkLoop(random.Random(seed))
-        stack.enter_context(_captured(logging.getLogger("impl"), loop.log))
+        logger = logging.getLogger("impl")
+        stack.enter_context(patch.multiple(logger, handlers=[loop.log], propagate=False))
+        stack.callback(logger.setLevel, logger.level)
+        logger.setLevel(logging.INFO)
         stack.callback(loop.close)
         # Closing drops the tasks that crashed processes had not begun, with their arguments.
         stack.callback(warnings.filterwarnings, "ignore", "coroutine .* was never awaited")
@@ -83,15 +86,3 @@ def _deferred_collection(root: Path) -> Iterator[None]:
 def _path_of(file: io.FileIO) -> Path:
     """Return where an open file is, even if it is a temporary one without a name."""
     return Path(f"/proc/self/fd/{file.fileno()}").resolve()
-
-
-@contextmanager
-def _captured(logger: logging.Logger, handler: logging.Handler) -> Iterator[None]:
-    level, handlers, propagate = logger.level, logger.handlers, logger.propagate
-    logger.setLevel(logging.INFO)
-    logger.handlers, logger.propagate = [handler], False
-    try:
-        yield
-    finally:
-        logger.setLevel(level)
-        logger.handlers, logger.propagate = handlers, propagate

@@ -66,11 +66,6 @@ class Machine:
         """Schedule a callback on this machine."""
         self.loop.call_soon(callback, context=self.context())
 
-    def abort(self, reason: str) -> None:
-        """Kill the process as the kernel would, which is always an error."""
-        self.is_dead = True
-        self.loop.errors.append(f"{self.name}: {reason}")
-
     def crash(self) -> None:
         """End the process in the middle of the running callback."""
         self.has_crashed = self.is_dead = True
@@ -172,8 +167,10 @@ class Loop(asyncio.BaseEventLoop):
     def close(self) -> None:
         """End all tasks now, so that none of their code runs after the simulation."""
         self.cleanup.close()
-        while self._tasks:
-            coroutine: Any = self._tasks.pop().get_coro()
+        # Closing a task does not reach what it awaits through an asynchronous generator.
+        awaited = [generator.ag_await for generator in vars(self)["_asyncgens"]]
+        while awaited or self._tasks:
+            coroutine: Any = awaited.pop() if awaited else self._tasks.pop().get_coro()
             for _ in range(10):  # each ``await`` in a ``finally`` interrupts one attempt
                 with suppress(Exception, asyncio.CancelledError, BaseExceptionGroup):
                     coroutine.close()

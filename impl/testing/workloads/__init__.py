@@ -8,5 +8,4 @@
 ``library_client``  the same through ``impl.client``
 ``watcher``         follows changes with ``XREAD``, and must see each one once and in order
 ``lock_users``      contenders for the locks of ``impl.client`` or of the library
-``plain_client``    one command at a time, outside the history, for probes
 """

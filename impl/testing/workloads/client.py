@@ -24,7 +24,9 @@ from impl.testing.linearizability.requests import (
 )
 from impl.testing.simulator.network import Endpoint
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.plain_client import REPLY_S
+
+REPLY_S = 5.0
+"""How long a client waits for a reply."""
 
 
 async def lose_replies(connection: Connection | None, random: Random) -> None:

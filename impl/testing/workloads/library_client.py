@@ -11,8 +11,7 @@ from unittest.mock import ANY
 from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
 from impl.testing.linearizability.history import History
 from impl.testing.linearizability.requests import Error, Request
-from impl.testing.workloads.client import lose_replies
-from impl.testing.workloads.plain_client import REPLY_S
+from impl.testing.workloads.client import REPLY_S, lose_replies
 
 
 class LibraryClient:

@@ -23,9 +23,8 @@ BLOCK_MS, WAKE_MS = 300, 30
 class Watcher:
     """Watches the keys with a prefix, and compares what it gets with the committed changes."""
 
-    def __init__(self, history: History, database: int, prefix: bytes, random: Random) -> None:
+    def __init__(self, history: History, database: int, prefix: bytes) -> None:
         self._history, self._database, self._prefix = history, database, prefix
-        self._random = random
         self._position: Position | None = None
         """``None`` at first, and after ``TRIMMED``."""
         self._node: ServerNode | None = None
@@ -39,14 +38,14 @@ class Watcher:
             e for e in events if e.database == self._database and e.key.startswith(self._prefix)
         ]
 
-    async def poll(self, node: ServerNode, reads: int = 1) -> None:
+    async def poll(self, node: ServerNode, random: Random, reads: int) -> None:
         """Read the next changes at a node, and check them. Further reads mostly have to wait."""
         with suppress(OSError), closing(await Client.connect(node, self._history)) as client:
             for left in reversed(range(reads)):
                 if self._position is None:
                     self._begin_at(await client.ask_unrecorded((b"REVISION",)))
                 else:
-                    count = 100 if left else self._random.choice([1, 3, 100])
+                    count = 100 if left else random.choice([1, 3, 100])
                     await self._read(client, self._position, count)
 
     async def _read(self, client: Client, position: Position, count: int) -> None:

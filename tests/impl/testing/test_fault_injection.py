@@ -7,8 +7,20 @@ import asyncio
 import pytest
 
 from impl.testing import FAULTS, Operator, ServerNode
-from impl.testing.checks.fault_reports import REPORT_S, REPORTS, UNREPORTED, check_reported
+from impl.testing.checks.fault_reports import REPORT_S, REPORTS, check_reported
 from impl.testing.running.shrinking import minimize
+
+UNREPORTED = {
+    "blackout": "no node runs that could report it",
+    "partition": "with three nodes it is the same as isolate",
+    "bad_return": "it is a crash followed by a bad disk",
+    "new_ip_address": "without host names it is only a restart",
+    "transfer": "the operator does it",
+    "replace": "the operator does it",
+    "hung_connection": "it does not last: the connection is reopened",
+    "reset_links": "it does not last: the connections are reopened",
+    "reset_connections": "it does not last: the connections are reopened",
+}
 
 
 def test_shrinking_keeps_only_the_steps_needed_for_the_failure() -> None:

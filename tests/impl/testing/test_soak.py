@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from impl.testing.linearizability.requests import Words
-from impl.testing.workloads.plain_client import NotExecuted, UnknownOutcome
 from tests.soak.clients import History
 from tests.soak.history_files_and_watcher import load, save
+from tests.support.plain_client import NotExecuted, UnknownOutcome
 from tests.support.processes import ROOT
 
 

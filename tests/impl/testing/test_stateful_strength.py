@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import threading
 from collections import Counter
+from itertools import pairwise
 
 import pytest
 from click.testing import CliRunner
@@ -15,7 +17,9 @@ from impl.consensus.node.node import Node
 from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
+from impl.testing.example.setup import BLACKOUT, SHORT_ENDINGS
 from impl.testing.observation.situations import Situation
+from impl.testing.observation.taps import tap
 from impl.testing.running.runner import run
 from impl.testing.stateful import StoreMachine, check, replay
 from tests.mutants import ROOT, find
@@ -161,3 +165,65 @@ def test_a_power_loss_may_keep_some_pages_that_were_not_fsynced():
         file.write_bytes(b"b" * size)
         node.lose_power(kept_share=0.5)
         assert set(file.read_bytes()) == set(b"ab")
+
+
+def example_with(**setup):
+    """Return the system of an example that has run a second of load, and has ended."""
+    machine = StoreMachine()
+    with replay(lambda: machine) as state:
+        state.start(size=3, seed=2, deployment={}, limits={}, **setup)
+        state.busy_clients(wait=1)
+    return machine.system
+
+
+def test_a_client_sends_the_same_requests_when_another_is_deleted():
+    def first_commands(*clients):
+        operations = example_with(clients=["slow", *clients], endings=[]).history.operations
+        requests = [each.request for each in operations if each.where != "impl.client"]
+        return [request.commands[0][0] for request in requests[:6]]
+
+    assert first_commands() == first_commands("impl.client")
+
+
+def test_a_slow_client_sends_one_request_at_a_time():
+    operations = example_with(clients=["slow", "transactions"], endings=[]).history.operations
+    load = [each for each in operations if b"healed" not in each.request.keys]
+    assert len(load) > 5
+    assert all(one.answered_s <= other.sent_s for one, other in pairwise(load))
+
+
+def test_a_test_that_was_printed_without_endings_runs_those_of_its_release():
+    assert {*SHORT_ENDINGS, BLACKOUT} < {*example_with(clients=[]).endings_begun}
+
+
+@pytest.mark.slow
+def test_in_some_examples_no_process_ends_before_progress_is_checked():
+    faults = set()
+
+    class WithoutRestarts(StoreMachine):
+        @initialize()
+        def start(self):
+            super().start(size=3, seed=1, deployment={}, limits={}, clients=[], endings=[])
+
+        def teardown(self):
+            faults.update(self.system.injector.disturbances)
+            super().teardown()
+
+    check(WithoutRestarts, examples=2, seed=1)
+    assert faults.isdisjoint({"crash", "power_loss", "blackout", "restart", "corruption"})
+
+
+def test_an_idle_member_does_not_evaluate_its_peers_at_each_tick():
+    with simulate(1) as simulation:
+        cluster = Operator(*simulation, 3)
+        simulation.run(cluster.start())
+        simulation.run(asyncio.sleep(3))
+        calls = []
+        for node in cluster.nodes:
+            tap(node.process.admission, "reevaluate", lambda call: calls.append(call()))
+        simulation.run(asyncio.sleep(2))
+        assert len(calls) <= 6  # of 24 ticks
+        calls.clear()
+        simulation.run(cluster.nodes[0].ask("SET", "k", "v"))
+        simulation.run(asyncio.sleep(0.5))
+        assert len(calls) >= 3

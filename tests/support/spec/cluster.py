@@ -10,9 +10,10 @@ import copy
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Self
+from enum import Enum, auto
+from typing import Any, Self, get_args
 
-from impl.testing.checks.properties import KINDS, SHAPES, Shape, cases
+from impl.testing.checks.properties import KINDS, cases
 from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,
@@ -63,6 +64,29 @@ Rules = Callable[[Options, Server, Event], tuple[Server, Effects]]
 """``spec.raft.step``, or a mutant of it."""
 
 S1, S2, S3, S4, S5, S6, S7 = (ServerId(i) for i in range(1, 8))
+
+
+class Shape(Enum):
+    """What a property of ``spec`` quantifies over: a step, or servers, past facts, or both."""
+
+    STEP = auto()
+    PRESENT = auto()
+    HISTORY = auto()
+    PRESENT_AND_HISTORY = auto()
+
+
+def shape_of(prop: SpecProperty) -> Shape:
+    """Return the shape of a property, from its signature alone."""
+    kinds = KINDS[prop.name]
+    if kinds == (Step,):
+        return Shape.STEP
+    history = set(get_args(Fact))
+    if not history & set(kinds):
+        return Shape.PRESENT
+    return Shape.HISTORY if set(kinds) <= history else Shape.PRESENT_AND_HISTORY
+
+
+SHAPES = {prop.name: shape_of(prop) for prop in PROPERTIES + WITNESSES}
 
 
 class PropertyViolated(AssertionError):

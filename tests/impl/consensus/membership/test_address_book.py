@@ -23,7 +23,7 @@ from impl.consensus.node.limits import Limits
 from impl.machine import Result, restore_at_once
 from impl.store.data.limits import StoreLimits
 from impl.testing.observation.taps import tap
-from impl.testing.simulator.filesystem import FileSystem
+from impl.testing.simulator.filesystem import Disks
 from spec.state import ServerId
 from tests.support.scripted_cluster import ScriptedCluster, command
 
@@ -112,7 +112,7 @@ def test_changing_a_peer_address_clears_the_client_address() -> None:
 def test_the_addresses_survive_a_power_cut(tmp_path: Path) -> None:
     node, book = tmp_path / "node", {ServerId(2): MemberAddresses(Address("127.0.0.1", 7), None)}
     node.mkdir()
-    power = FileSystem(node)
+    power = Disks(node)
     try:
         save(node, {})
         save(node, book)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -16,7 +17,7 @@ from impl.consensus.storage.files import DiskFull, StorageError
 from impl.consensus.storage.journal import PersistentState
 from impl.consensus.storage.snapshots import SnapshotFiles
 from impl.consensus.storage.storage import SqliteStorage
-from impl.testing.simulator.filesystem import FileSystem
+from impl.testing.simulator.filesystem import Disks
 from spec.events import Persist, PersistSnapshot
 from tests.impl.consensus.storage.test_storage import (
     entries,
@@ -79,6 +80,22 @@ def load_and_verify(directory: Path) -> PersistentState:
     return found
 
 
+class FailingDisks(Disks):
+    """Counts file operations and fsyncs, and fails those with the chosen numbers."""
+
+    steps = syncs = 0
+    fails_at = sync_fails_at = None
+
+    def step(self):
+        self.steps += 1
+        if self.steps == self.fails_at:
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+    def fails(self, stored):
+        self.syncs += 1
+        return self.syncs == self.sync_fails_at
+
+
 def survives_power_cuts(scratch: Path) -> int:
     """Check recovery from a power cut after every fsync; return the number of cuts."""
     root = scratch / "disk"
@@ -86,7 +103,7 @@ def survives_power_cuts(scratch: Path) -> int:
     cuts = 0
     done: list[Persist] = []
     pending: list[Persist] = []
-    power = FileSystem(root)
+    power = FailingDisks(root)
 
     def cut() -> None:
         nonlocal cuts
@@ -129,7 +146,7 @@ def survives_a_failed_sync(scratch: Path, fails_at: int) -> bool:
     """
     root = scratch / f"disk-{fails_at}"
     root.mkdir()
-    power = FileSystem(root)
+    power = FailingDisks(root)
     try:
         disk = opened(root / "node", wal_bytes=1 << 16)
         power.syncs, power.sync_fails_at = 0, fails_at
@@ -198,7 +215,7 @@ def survives_a_full_disk(scratch: Path, fails_at: int) -> bool:
     """Fill the disk at the n-th operation and check recovery; return whether it was reached."""
     directory = scratch / f"node-{fails_at}"
     done: list[Persist] = []
-    power = FileSystem(scratch)
+    power = FailingDisks(scratch)
     try:
         disk = opened(directory, wal_bytes=1 << 14)
         power.steps, power.fails_at = 0, fails_at
@@ -224,7 +241,7 @@ def test_a_snapshot_whose_fsync_failed_is_received_again(scratch: Path) -> None:
     writer.write(data)
     reference = writer.finish()
     node = SnapshotFiles(scratch / "node", cluster_id="blue")
-    power = FileSystem(scratch / "node")
+    power = FailingDisks(scratch / "node")
     try:
         for power.sync_fails_at in (1, None):  # it fails the first time
             receiver = node.receive(reference)
@@ -242,7 +259,7 @@ def test_a_snapshot_whose_fsync_failed_is_received_again(scratch: Path) -> None:
 def test_receiving_an_existing_snapshot_makes_its_directory_entry_durable(scratch: Path) -> None:
     """A full disk prevented both the fsync of the directory and the removal of the file."""
     node = SnapshotFiles(scratch / "node", cluster_id="blue")
-    power = FileSystem(scratch / "node")
+    power = FailingDisks(scratch / "node")
     try:
         with pytest.MonkeyPatch.context() as failing:
             failing.setattr(files, "sync_directory", lambda path: None)
@@ -277,7 +294,7 @@ def test_rolled_back_journal_is_detected_even_after_a_power_cut(
     """The watermark is durable at least up to the last checkpoint."""
     root = scratch / "disk"
     root.mkdir()
-    power = FileSystem(root)
+    power = FailingDisks(root)
     try:
         disk = opened(root / "node", wal_bytes=1 << 15)
         disk.load()
@@ -309,7 +326,7 @@ def test_abandoned_snapshot_transfers_do_not_accumulate(scratch: Path) -> None:
 
 def test_a_directory_that_a_failed_start_has_left_becomes_durable(scratch: Path) -> None:
     (root := scratch / "root").mkdir()
-    power = FileSystem(root)
+    power = FailingDisks(root)
     try:
         (root / "raft" / "data").mkdir(parents=True)  # and no fsync has followed
         opened(root / "raft" / "data").close()

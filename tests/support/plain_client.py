@@ -1,4 +1,4 @@
-"""A client that sends one command at a time, outside the history: for probes."""
+"""A client that sends one command at a time, and says whether it has taken effect."""
 
 from __future__ import annotations
 
