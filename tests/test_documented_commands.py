@@ -39,6 +39,7 @@ SMALLER = (
     "benchmarks.checker.features --only '--servers 5 --terms 1'",
     "benchmarks.store.latency GET",
     "benchmarks.store.memory --memory-budget 144M --max-value 256K",
+    "benchmarks.store.script_rate --seconds 0.1",
     "benchmarks.store.profile_server --clients 1 --rounds 5",
     "benchmarks.simulator",
 )
