@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import numpy as np
 
 from model_check.core.arrays import Words, distinct
@@ -14,7 +16,8 @@ from model_check.model.temporal import Goal
 class Starts:
     """The starts of the goals that have the same sets of processes down."""
 
-    def __init__(self, main: StateSpace, goal: Goal) -> None:
+    def __init__(self, main: StateSpace, goal: Goal, report: Callable[[float], None]) -> None:
+        """``report`` gets the share of the work that is done, since it can take minutes."""
         transitions = main.transitions
         self.space = StateSpace(transitions, subsumes=True)
         """Where the goals are searched for. The starts are its first tuples."""
@@ -26,7 +29,8 @@ class Starts:
         reached = transitions.with_frozen_forms(main.tuples.all()[history[first]])
         self.first_met = np.zeros(0, np.int64)
         """For each start, the position of the first expanded state that has it."""
-        for is_down in down_masks(goal, transitions.processes):
+        for done, is_down in enumerate(down_masks(goal, transitions.processes)):
+            report(done / len(goal.down))
             rows = self._with_unfrozen_process(reached, is_down)
             self._add(
                 np.where(is_down, np.array(self.stopped, np.uint32), reached[rows]), first[rows]

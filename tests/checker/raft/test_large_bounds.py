@@ -51,6 +51,13 @@ def test_the_progress_line_shows_how_much_of_a_measured_search_is_done(monkeypat
     assert "% explored" not in capsys.readouterr().err
 
 
+def test_the_progress_line_goes_on_while_the_starts_of_goals_are_listed(monkeypatch, capsys):
+    """With five servers that takes minutes."""
+    monkeypatch.setattr("model_check.cli.report.PLAIN_INTERVAL_S", 0)
+    assert main(["--terms", "1", "--log-length", "1"]) == 0
+    assert "checking goals: listing the starts, 50%" in capsys.readouterr().err
+
+
 def test_the_estimates_stay_below_the_measured_runs(monkeypatch):
     for bounds, size in [*MEASURED.items()]:
         with monkeypatch.context() as patch:
