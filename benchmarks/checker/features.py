@@ -1,6 +1,6 @@
 """Model-check basic Raft, each extension, and the pairs of extensions that interact.
 
-Each row runs the checker in a process of its own, with one worker, and with every property, goal,
+Each row runs the checker in a process of its own, with two workers, and with every property, goal,
 fact and side condition. ``--only TEXT`` runs only the rows whose command contains the text.
 
 ``--write`` records the rows that were run in the checker's ``measured_runs.json``. That file is the
@@ -35,6 +35,7 @@ BASIC = (
     "--servers 5 --terms 1 --log-length 1",
     "--servers 5 --terms 2 --log-length 1",
     "--servers 5 --terms 3 --log-length 1",
+    "--servers 5 --terms 3",
 )
 ALONE = (
     "--servers 3 --terms 2 --log-length 3 --with membership",
@@ -75,7 +76,7 @@ def recorded() -> dict[str, Run]:
 
 def measure(arguments: str) -> Run:
     """Run one row. End the program unless it passes with all its reductions."""
-    found = run_checker(arguments, workers=1)
+    found = run_checker(arguments, workers=2)
     if found["refuted_reductions"]:
         sys.exit(f"{arguments}: {found['refuted_reductions']}")
     goals = found["goals"].items()

@@ -27,6 +27,11 @@ def test_large_bounds_get_a_warning_and_stop_before_memory_runs_out(monkeypatch,
     assert "WARNING" not in capsys.readouterr().err
 
 
+def test_five_servers_get_the_measured_size_of_their_search(capsys):
+    assert main(["--servers", "5", "--terms", "3", "--max-seconds", "0.01", "--quiet"]) == 3
+    assert re.search(r"these bounds need 18,[\d,]+ states, about \d+ min", capsys.readouterr().err)
+
+
 def test_a_search_that_outgrows_its_estimate_names_smaller_bounds_once(monkeypatch, capsys):
     monkeypatch.setattr("model_check.cli.raft.advice.MANY_STATES", 20_000)
     monkeypatch.setattr("model_check.cli.raft.advice.estimated_states", lambda _: 0)
