@@ -22,7 +22,11 @@ EXIT_WITNESS = 13
 EXIT_DEAD_END = 14
 EXIT_FAULT = 70
 EXIT_INTERRUPTED = 130
-EXIT_CODES = {"violated": EXIT_VIOLATED, "dead end": EXIT_DEAD_END, "interrupted": EXIT_INTERRUPTED}
+_EXIT_CODES = {
+    "violated": EXIT_VIOLATED,
+    "dead end": EXIT_DEAD_END,
+    "interrupted": EXIT_INTERRUPTED,
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -267,4 +271,4 @@ class Result:
         """The exit code: 0 only if the search was exhaustive, passed, and reached all witnesses."""
         if self.is_exhausted:
             return EXIT_WITNESS if self.missing_witnesses else EXIT_OK
-        return EXIT_CODES.get(self.result, EXIT_STOPPED)
+        return _EXIT_CODES.get(self.result, EXIT_STOPPED)
