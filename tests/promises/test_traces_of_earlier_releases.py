@@ -25,3 +25,11 @@ def test_fields_that_were_ignored_may_have_any_value(value):
 def test_a_violation_is_still_found():
     result = check_trace(DATA / "74e265a8-violated.jsonl")
     assert (result.exit_code, [*result.violations]) == (12, ["leader_completeness"])
+
+
+def test_votes_and_applied_entries_are_still_read():
+    lines = (DATA / "80ce6218-rules.jsonl").read_text(encoding="utf-8").splitlines()
+    changes = [*map(json.loads, lines)]
+    assert check_trace(changes[:-1], rules=True).exit_code == 0
+    result = check_trace(changes, rules=True)
+    assert (result.exit_code, [*result.broken_rules]) == (12, ["one_vote_per_term"])
