@@ -135,9 +135,10 @@ def test_a_run_that_needs_another_order_is_confirmed_although_the_full_search_is
 
 
 @pytest.mark.slow
-def test_earlier_requests_leave_one_state_for_each_tuple_of_one_term():
+def test_earlier_requests_leave_one_state_for_each_tuple_of_one_term(monkeypatch):
+    monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
     search = searched(raft("--servers 4 --terms 1"), by_rank=True, only=["log_matching"])
-    assert search.space.counters.states < 1.1 * len(search.space.tuples)
+    assert search.space.counters.states == len(search.space.tuples)
 
 
 @pytest.mark.long

@@ -104,6 +104,8 @@ class RandomFrozenForms(Model):
         message = after, random.choice(("answer", "request"))
         targets = [p for p in self.processes if p != process] if source is None else [source]
         state = Voter(after, random.randrange(2), random.randrange(3))
+        if (state.round, state.phase, state.vote) == read:  # a quiet step must not read the vote
+            return Outcome(state=None)
         return Outcome(
             state=state,
             sends=tuple((to, message) for to in targets) * (random.random() < 0.3),
