@@ -12,7 +12,7 @@ from tests.support.processes import PATIENCE_S, SLOW, Nodes, eventually
 from tests.support.scripted_cluster import open_cluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
     """Start three nodes that take snapshots frequently; that takes longer than most tests."""
     nodes = Nodes(

@@ -61,7 +61,7 @@ def comparisons(flaws, by_rank_after):
             yield (seed, flaw), result, found != expected
 
 
-@pytest.mark.parametrize("protocols", [70, pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("protocols", [70, pytest.param(1000, marks=pytest.mark.long)])
 def test_random_protocols_have_the_same_findings_as_without_reductions(protocols, by_rank_after):
     kinds = Counter()
     flaws = [flaw for one in FLAWS for flaw in ("", one)]
