@@ -87,10 +87,12 @@ steps_alike = z3.And(
 thaws = z3.Implies(z3.And(is_later, either_rises), steps_alike)
 keeps_alike = z3.Implies(round_in(m) > round_of(s), rep(frozen(s), m) == rep(s, m))
 changes_by_input = z3.Implies(step(s, m) != s, z3.Or(is_action(m), acts_on(s, m)))
+either_step = [z3.MultiPattern(step(s, m), frozen(s)), step(frozen(s), m)]
+"""A proof may begin with the step of the state, or with that of its form."""
 FROZEN_CONDITIONS = [
     ("5, round", always([s], round_of(frozen(s)) == round_of(s), frozen(s))),
     ("5, final", always([s], frozen(frozen(s)) == frozen(s), frozen(s))),
-    ("6", always([s, m], thaws, step(s, m), frozen(s))),
+    ("6", z3.ForAll([s, m], thaws, patterns=either_step)),
     ("7", always([s, m], keeps_alike, rep(frozen(s), m))),
     ("inputs", always([s, m], changes_by_input, step(s, m))),
 ]
