@@ -69,7 +69,10 @@ class MembershipChanges:
 
     def __post_init__(self) -> None:
         self.node, self.network = self.member.node, self.member.peers
-        self._reconciler = self.member.reconciler
+
+    @property
+    def _reconciler(self) -> Reconciler:
+        return self.member.reconciler
 
     async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
         """Execute ADD, LEARN, PROMOTE, REMOVE or REPLACE. Raises ``Refusal`` or ``ConfigError``."""

@@ -226,7 +226,7 @@ def test_noticed_by_always_names_a_known_property() -> None:
     assert {mutant.noticed_by for mutant in LOADABLE if not mutant.harmless} <= known
 
 
-def test_find_returns_each_mutant_and_lists_the_names_for_an_unknown_one() -> None:
+def test_find_returns_each_mutant_and_says_how_to_list_them_for_an_unknown_one() -> None:
     assert all(find(mutant.name) is mutant for mutant in MUTANTS)
-    with pytest.raises(UsageError, match=r"B999.*B01, B02"):
+    with pytest.raises(UsageError, match=r"B999.*--list-mutants"):
         find("B999")

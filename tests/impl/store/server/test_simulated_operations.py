@@ -151,6 +151,7 @@ def test_a_node_exits_with_the_reason_after_an_internal_error(run_scenario) -> N
     async def scenario(operator: Operator, node: ServerNode) -> None:
         node.may_fail, node.server.member.reconciler = True, None
         assert (await node.task).startswith("an internal error: AttributeError")
+        assert "a background task has ended" in asyncio.get_running_loop().errors.pop()
 
     run_scenario(scenario, 1)
 
