@@ -74,11 +74,13 @@ const Explorer = {
     this.list("bounds", `bounds: ${bounds}`, data.bounds);
     const past = { path: "past", faults: "", choices: [] }; // among the recorded steps of real nodes
     const shown = at < data.begun ? past : this.displayed();
+    byId("processes").ariaBusy = shown.path !== this.now.path; // it offers another state's steps
     if (shown.path !== this.now.path) {
       const loaded = shown === past ? past : await this.load(this.address(shown));
       await released();
       if (Run.at !== at || Run.data !== data) return;
       this.now = loaded ?? past;
+      byId("processes").ariaBusy = false;
       Run.cards();
     }
     this.renderControls();

@@ -8,6 +8,7 @@ import shutil
 from base64 import b64decode
 from contextlib import closing
 from threading import Thread
+from time import sleep
 from urllib.parse import unquote, unquote_plus
 
 import pytest
@@ -59,9 +60,17 @@ def browser(tmp_path_factory):
     driver.quit()
 
 
+class SlowExplorer(Explorer):
+    """Answers late, so that a test which does not wait for an answer fails on any machine."""
+
+    def answer(self, query):
+        sleep(0.15)
+        return super().answer(query)
+
+
 @pytest.fixture(scope="module")
 def address():
-    server = PageServer(Explorer(begin_run))
+    server = PageServer(SlowExplorer(begin_run))
     thread = Thread(target=server.serve_forever)
     thread.start()
     yield server.url
@@ -78,8 +87,15 @@ def click(browser, selector, text):
     next(b for b in browser.find_elements(By.CSS_SELECTOR, selector) if text in b.text).click()
 
 
+def wait_until(browser, holds):
+    """Wait for a condition, and then until the page offers the steps of the displayed state."""
+    waiting = WebDriverWait(browser, 60, poll_frequency=0.03)
+    waiting.until(lambda _: holds())
+    waiting.until_not(lambda _: browser.find_elements(By.CSS_SELECTOR, "[aria-busy=true]"))
+
+
 def wait_for(browser, selector, text):
-    WebDriverWait(browser, 60).until(lambda _: text in text_of(browser, selector))
+    wait_until(browser, lambda: text in text_of(browser, selector))
 
 
 def choose(browser, process, text):
@@ -91,7 +107,7 @@ def choose(browser, process, text):
     if not chosen.is_displayed():
         chosen.find_element(By.XPATH, "ancestor::details/summary").click()
     chosen.click()
-    WebDriverWait(browser, 60).until(lambda _: text_of(browser, "#at") != at)
+    wait_until(browser, lambda: text_of(browser, "#at") != at)
 
 
 EMPTY = "?setup=--servers+3+--terms+2&path="
@@ -114,7 +130,7 @@ def test_faults_survive_a_reload_and_random_steps_elect_a_new_leader(browser, ad
     browser.execute_script("Run.speed = 50")
     choose(browser, 1, "crash")
     click(browser, "#links button", "S1-S2")
-    WebDriverWait(browser, 60).until(lambda _: "x0-1" in browser.current_url)
+    wait_until(browser, lambda: "x0-1" in browser.current_url)
     assert browser.switch_to.active_element.text == "S1-S2"
     browser.refresh()
     wait_for(browser, "#processes", "is down")
@@ -124,8 +140,8 @@ def test_faults_survive_a_reload_and_random_steps_elect_a_new_leader(browser, ad
     # Truly random steps may take long to elect a leader.
     browser.execute_script("Run.speed = 50; Math.random = () => 0")
     browser.find_element(By.ID, "play").click()
-    WebDriverWait(browser, 60).until(
-        lambda _: re.search("S[23]: leader, term [2-9]", text_of(browser, "#processes"))
+    wait_until(
+        browser, lambda: re.search("S[23]: leader, term [2-9]", text_of(browser, "#processes"))
     )
     assert re.match(r"(\d+) of \1 properties hold", text_of(browser, "#properties"))
     browser.find_element(By.ID, "play").click()
@@ -153,7 +169,7 @@ def test_a_link_of_an_earlier_release_opens_and_becomes_one_of_labels(browser, a
     wait_for(browser, "#processes", "is down")
     assert text_of(browser, "#links [aria-pressed=true]") == "S2-S3"
     ActionChains(browser).send_keys(Keys.ARROW_LEFT).perform()
-    WebDriverWait(browser, 60).until(lambda _: "is down" not in text_of(browser, "#processes"))
+    wait_until(browser, lambda: "is down" not in text_of(browser, "#processes"))
 
 
 def test_a_refused_vote_is_drawn_and_its_reply_is_the_first_message(browser, address):
@@ -282,7 +298,7 @@ def test_a_crashed_server_does_nothing_until_it_is_started_again(browser, addres
     offered = browser.find_elements(By.CSS_SELECTOR, ".card.down .steps button")
     assert [button.text for button in offered] == ["restart"]
     offered[0].click()
-    WebDriverWait(browser, 60).until(lambda _: "is down" not in text_of(browser, "#processes"))
+    wait_until(browser, lambda: "is down" not in text_of(browser, "#processes"))
     choose(browser, 1, "election timeout")
 
 
@@ -299,11 +315,12 @@ def test_live_cluster_page_shows_a_failover(browser, tmp_path):
             stop.click()
             wait_for(browser, "#nodes", "you stopped it")
             assert [stop.text, *(other.is_enabled() for other in others)] == ["start", False, False]
-            WebDriverWait(browser, 60).until(
-                lambda _: (
+            wait_until(
+                browser,
+                lambda: (
                     " is the leader in term " in (summary := text_of(browser, "#summary"))
                     and summary.split()[0] != leader
-                )
+                ),
             )
             stop.click()  # the same button, which the page has kept
             wait_for(browser, "#nodes", f"{leader}: follower")
