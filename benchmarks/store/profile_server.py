@@ -27,9 +27,9 @@ from impl.consensus.node.node import Node
 from impl.consensus.storage import journal
 from impl.consensus.transport.wire import PEER, Frames, PeerMessage, Wire
 from impl.store.data.store import KeyValueStore
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.network.connection import ClientConnection
 from impl.store.redis.network.listener import ClientListener
-from impl.store.redis.services import ClientLimits
 from impl.store.redis.session import Session
 from impl.store.redis.watching.change_stream import Watchers
 from spec._util.persistent_sequence import Entries

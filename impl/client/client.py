@@ -76,6 +76,8 @@ class Client(Locks):
     and ``OutcomeUnknown`` if it is executed at most once, now or later.
     """
 
+    _max_outstanding = MAX_OUTSTANDING
+
     def __init__(
         self,
         addresses: Sequence[str],
@@ -102,7 +104,7 @@ class Client(Locks):
         self._timeout_s = timeout_s
         self._session: _Session | None = None
         self._opening = asyncio.Lock()
-        self._outstanding = asyncio.Semaphore(MAX_OUTSTANDING)
+        self._outstanding = asyncio.Semaphore(self._max_outstanding)
 
     async def __aenter__(self) -> Self:
         """Return the client, which connects on first use."""
@@ -125,7 +127,7 @@ class Client(Locks):
         return self._failover.is_closed
 
     def _lease_store(self) -> LeaseStore:
-        return ClientLeases(self)
+        return ClientLeases(self, self._place_s)
 
     # --- Commands -------------------------------------------------------------------------------
 

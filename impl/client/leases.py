@@ -18,7 +18,7 @@ from typing import Any, Protocol
 
 from impl.client.connection import Word
 from impl.errors import ClientError, Stopped
-from impl.locks import PLACE_S, LockRequest, may_enter
+from impl.locks import LockRequest, may_enter
 
 Words = tuple[Word, ...]
 
@@ -49,8 +49,8 @@ class _View:
 class ClientLeases:
     """Acquires, renews and releases one lock at a time, as keys of the key-value store."""
 
-    def __init__(self, client: Store) -> None:
-        self._client = client
+    def __init__(self, client: Store, place_s: float) -> None:
+        self._client, self._place_s = client, place_s
         self._slot = ""
         """The key of the slot that was requested last, and so may be held."""
         self._awaited = ""
@@ -82,9 +82,9 @@ class ClientLeases:
 
     async def _enqueue(self, request: LockRequest) -> None:
         await self._write(
-            ("SET", _place(request.holder), request.name, "PX", _ms(PLACE_S)),
+            ("SET", _place(request.holder), request.name, "PX", _ms(self._place_s)),
             ("APPEND", _queue(request.name), _entry(request.holder, request.limit)),
-            *_keep_queue(request.name, PLACE_S),
+            *_keep_queue(request.name, self._place_s),
         )
         self._is_queued = True
 
@@ -153,15 +153,16 @@ class ClientLeases:
         )
 
     async def keep_places(self, requests: Sequence[LockRequest]) -> None:
-        commands: list[Words] = [("PEXPIRE", _place(r.holder), _ms(PLACE_S)) for r in requests]
+        place_ms = _ms(self._place_s)
+        commands: list[Words] = [("PEXPIRE", _place(r.holder), place_ms) for r in requests]
         for name in sorted({request.name for request in requests}):
-            commands += _keep_queue(name, PLACE_S)
+            commands += _keep_queue(name, self._place_s)
         await self._write(*commands)
 
     async def wait(self, request: LockRequest) -> None:
         changes = self._client.watch(self._awaited, self._position)
         with suppress(TimeoutError, ClientError):  # the caller then checks the lock again
-            async with asyncio.timeout(2 * PLACE_S), aclosing(changes):
+            async with asyncio.timeout(2 * self._place_s), aclosing(changes):
                 async for change in changes:
                     if change.value is None:
                         return

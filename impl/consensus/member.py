@@ -36,6 +36,7 @@ from impl.consensus.node.node import Node, Observer, Probes
 from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.spelling import Spelling
 from impl.consensus.storage.journal import PersistentState
+from impl.consensus.storage.snapshots import SYNC_BYTES
 from impl.consensus.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.consensus.storage.writer_threads import DiskThread, SnapshotThread
 from impl.consensus.trace_recording import Recorder
@@ -63,6 +64,7 @@ class MemberLimits:
     peers: PeerLimits = field(default_factory=PeerLimits)
     wal_bytes: int = WAL_BYTES
     """The size of the journal's write-ahead log; pass it to ``open_directory``."""
+    snapshot_sync_bytes: int = SYNC_BYTES
 
 
 class Member:
@@ -96,7 +98,7 @@ class Member:
         self.settings, self.storage, self.spelling = settings, storage, spelling
         self._book = machine if isinstance(machine, WithAddresses) else None
         self._committed, self._saves_from = probes.committed, 0.0
-        self.files = SnapshotThread(storage)
+        self.files = SnapshotThread(storage, limits.snapshot_sync_bytes)
         server = stored.recovered(settings.member)
         logged = addresses_in(server.log) if self._book else {}
         self._contacts = Contacts(settings, load(settings.data_dir) if self._book else {}, logged)

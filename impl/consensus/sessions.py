@@ -55,8 +55,15 @@ def _size(result: Result) -> int:
 class Sessions:
     """All sessions, least recently used first."""
 
-    def __init__(self, max_sessions: int = MAX_SESSIONS) -> None:
+    def __init__(
+        self,
+        max_sessions: int = MAX_SESSIONS,
+        max_bytes: int = MAX_RESULT_BYTES,
+        idle_ms: int = IDLE_MS,
+    ) -> None:
         self._max_sessions = max_sessions
+        self._max_bytes = max_bytes
+        self._idle_ms = idle_ms
         self._sessions: OrderedDict[int, _Session] = OrderedDict()
         self._opened = 0
         self._bytes = 0
@@ -69,7 +76,10 @@ class Sessions:
         """Open a session, and return its unique number."""
         while self._sessions:
             oldest = next(iter(self._sessions.values()))
-            if len(self._sessions) < self._max_sessions and oldest.used_ms + IDLE_MS > time_ms:
+            if (
+                len(self._sessions) < self._max_sessions
+                and oldest.used_ms + self._idle_ms > time_ms
+            ):
                 break
             self._end_oldest()
         self._opened += 1
@@ -104,7 +114,7 @@ class Sessions:
             return TOO_MANY
         result = session.results[serial] = run()
         self._bytes += _size(result)
-        while self._bytes > MAX_RESULT_BYTES and len(self._sessions) > 1:
+        while self._bytes > self._max_bytes and len(self._sessions) > 1:
             self._end_oldest()
         return result
 

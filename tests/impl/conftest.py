@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 import redis
 
+from impl.store.config.sources import configure
+from impl.store.server.limits import ServerLimits
 from impl.testing import Operator, simulate
+from impl.testing.simulator.nodes import WAL_BYTES
 from tests.support.processes import PATIENCE_S, SLOW, Nodes, eventually
 from tests.support.scripted_cluster import open_cluster
 
@@ -50,9 +54,12 @@ def nodes(cluster: Nodes) -> Nodes:
 def run_scenario():
     """Return a function that calls ``scenario(operator, *nodes)`` once the nodes have a leader."""
 
-    def run_scenario(scenario, size=3, seed=1, **settings) -> None:
+    def run_scenario(scenario, size=3, seed=1, clients=None, **settings) -> None:
         with simulate(seed) as simulation:
             operator = Operator(*simulation, size, **settings)
+            for node in operator.nodes if clients else ():
+                usual = ServerLimits.of(configure(node.flags, {}, None).settings)
+                node.limits = replace(usual, clients=clients, wal_bytes=WAL_BYTES)
             simulation.run(operator.start())
             simulation.run(scenario(operator, *operator.nodes))
 

@@ -30,6 +30,7 @@ from impl.testing import (
     simulate,
     stateful,
 )
+from impl.testing.simulator.small_limits import limits_with
 from impl.testing.stateful import NODES, StoreMachine, replay
 from model_check import Limits, Reductions, Result, check
 from spec.events import BecameLeader, ClientRequest, CommittedUpTo, ElectionTimeout, Receive, Send
@@ -364,3 +365,12 @@ def test_generated_state_machine_fails_when_a_command_makes_the_check_false() ->
     )
     with pytest.raises(AssertionError, match=r"check returned False for .*\{'tea': 1\}"):
         run_briefly(machine)
+
+
+def test_a_printed_test_may_name_each_constant_that_release_0_6_has_drawn():
+    names = (Path(__file__).with_name("data") / "limits_of_printed_tests.txt").read_text().split()
+    for name in names:
+        assert limits_with({name: 77}) != limits_with({}), name
+    with replay(StoreMachine) as state:
+        limits = dict.fromkeys(names, 1000)
+        state.start(size=1, seed=0, deployment={}, limits=limits, clients=[], endings=[])

@@ -140,7 +140,7 @@ USELESS = {
     "the limit is reversed": (IS_FULL, IS_FULL.replace(">=", "<="), "a request is executed"),
     "the limit is 0": ("MAX_OUTSTANDING = 1024", "MAX_OUTSTANDING = 0", "a request is executed"),
     "each call ends every session": (
-        "self._bytes > MAX_RESULT_BYTES and len(self._sessions) > 1",
+        "self._bytes > self._max_bytes and len(self._sessions) > 1",
         "self._sessions",
         "a retry gets the result",
     ),

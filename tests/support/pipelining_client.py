@@ -9,7 +9,7 @@ from random import Random
 from typing import cast
 
 from impl.client.connection import Connection, encode
-from impl.store.redis.execution.fair_scheduling import LARGE
+from impl.store.redis.scripts.eval_commands import LONG_REPLY
 from impl.testing.linearizability.requests import Words
 from tests.support.plain_client import (
     REPLY_S,
@@ -19,7 +19,7 @@ from tests.support.plain_client import (
     result_of,
 )
 
-PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
+PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LONG_REPLY
 """Its reply is so long that a thread renders it."""
 AT_A_LIMIT = b"redis.call('APPEND', KEYS[1], '0,') redis.pcall('SETRANGE', KEYS[1], 2^30, 'x')"
 """It must change nothing."""

@@ -77,6 +77,7 @@ class Exports:
     member: ServerId
     count_keys: Callable[[], int]
     now_ms: Callable[[], int]
+    piece_bytes: int = PIECE_BYTES
 
     def __post_init__(self) -> None:
         self._open: dict[str, _Export] = {}
@@ -132,7 +133,7 @@ class Exports:
             return None
         export.used_at = self.node.clock.now()
         with disk_errors(self.directory):
-            return os.pread(export.file.fileno(), PIECE_BYTES, offset)
+            return os.pread(export.file.fileno(), self.piece_bytes, offset)
 
     def close_idle(self) -> None:
         """Close the exports that have not been read for ``IDLE_S``."""

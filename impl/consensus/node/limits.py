@@ -15,6 +15,10 @@ class Limits:
     """The most uncommitted entries of a leader; later commands are batched into the next entry."""
     batching_s: float = 0.010
     """The longest wait for an answer or a client before the next batch; see ``pacing``."""
+    full_batch: int = 512
+    """A batch with this many clients expects no more, since the cost per client is already low."""
+    large_batch_bytes: int = 64 << 10
+    """A batch of more bytes waits only for the commit of the last, not for any clients."""
     unacknowledged_bytes: int = 2 << 20
     """The window: the most bytes of unacknowledged entries in flight to one peer.
 
@@ -27,6 +31,11 @@ class Limits:
     answer_bytes: int = 24 << 20
     """The most bytes of results in the response to one message of forwarded commands."""
     max_applied_per_turn: int = 256
+    grace_bytes: int = 1 << 18
+    """Fewer bytes than this are applied too quickly to need a grace period."""
+    unapplied_entries: int = 64
+    unapplied_bytes: int = 1 << 20
+    """With more not yet applied, a preparation waits for that instead of executing it twice."""
     compaction: CompactionLimits = field(default_factory=CompactionLimits)
     queued_bytes: int = 64 << 20
     """Backpressure: with more bytes of commands queued, nothing is read from clients."""

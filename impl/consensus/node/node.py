@@ -139,8 +139,8 @@ class Node:
             client_id=ClientId(server.server_id), serial_number=random.getrandbits(60)
         )
         self._round_trips = RoundTrips(core)
-        self.read_pacer = Pacer(clock, self._round_trips, limits.batching_s, self._schedule_turn)
-        self.write_pacer = Pacer(clock, self._round_trips, limits.batching_s, self._schedule_turn)
+        self.read_pacer = Pacer(clock, self._round_trips, limits, self._schedule_turn)
+        self.write_pacer = Pacer(clock, self._round_trips, limits, self._schedule_turn)
         self._reads = Reads(core, clock, self.read_pacer, last_id, timing.retry_s)
         self._writes = Writes(
             core, self.deadlines, limits, self.write_pacer, self._probes.committed
@@ -158,7 +158,7 @@ class Node:
             clock, self.write_pacer, self._replication, self._schedule_turn
         )
         self._persistence = Persistence(disk, clock, network.send, self._on_durable)
-        self._grace = ApplyGracePeriod(clock, timing.heartbeat_s)
+        self._grace = ApplyGracePeriod(clock, timing.heartbeat_s, limits.grace_bytes)
         self._compaction = Compaction(
             core=core,
             files=files,
@@ -172,8 +172,7 @@ class Node:
             receive=files.receive,
             finish=files.finish,
             clock=clock,
-            lost_after_s=limits.compaction.lost_after_s,
-            max_pieces=limits.compaction.pieces,
+            limits=limits.compaction,
             send=self._send,
             install=self._install,
         )

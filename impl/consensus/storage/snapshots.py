@@ -30,7 +30,7 @@ log = logging.getLogger("impl.storage.snapshots")
 
 _MAGIC = b"checked-raft snapshot 1\n"
 _PIECE = 1 << 20
-_STEP = 4 << 20
+SYNC_BYTES = 4 << 20
 """The bytes between two fsyncs, which bounds how long a snapshot can delay the journal."""
 _TAKEN = "taken.part"
 _LENGTH = 4
@@ -99,18 +99,18 @@ def chunks_in(path: Path, file: IO[bytes], size: int) -> Iterator[bytes]:
 class SnapshotFileWriter(ChunkWriter):
     """Writes a snapshot file, which gets its final name only in ``finish``."""
 
-    def __init__(self, directory: Path, header: bytes) -> None:
-        self._directory = directory
+    def __init__(self, directory: Path, header: bytes, sync_bytes: int) -> None:
+        self._directory, self._sync_bytes = directory, sync_bytes
         path = directory / _TAKEN
         with disk_errors(path):
             file = open(path, "wb", buffering=_PIECE)  # noqa: SIM115 (closed below)
         super().__init__(path, file, header)
 
     def write(self, chunk: bytes) -> None:
-        """Append one chunk, and fsync after every ``_STEP`` bytes."""
-        steps = self._size // _STEP
+        """Append one chunk, and fsync after every ``sync_bytes``."""
+        steps = self._size // self._sync_bytes
         super().write(chunk)
-        if self._size // _STEP > steps:
+        if self._size // self._sync_bytes > steps:
             with disk_errors(self._path):
                 self._file.flush()
                 sync(self._file.fileno())
@@ -213,10 +213,10 @@ class SnapshotFiles:
                 self._directory.mkdir(mode=0o700)
                 sync_directory(self._directory.parent)
 
-    def begin(self) -> SnapshotFileWriter:
+    def begin(self, sync_bytes: int = SYNC_BYTES) -> SnapshotFileWriter:
         """Begin a new file; only one may be written at a time."""
         self._make_directory()
-        return SnapshotFileWriter(self._directory, self._header)
+        return SnapshotFileWriter(self._directory, self._header, sync_bytes)
 
     def receive(self, data: bytes) -> SnapshotFileReceiver:
         """Open a receiver for a file from another server, and discard other partial downloads.

@@ -171,8 +171,8 @@ class DiskThread:
 class SnapshotThread:
     """The node's snapshot files, with slow operations done piece by piece on a thread."""
 
-    def __init__(self, storage: SqliteStorage) -> None:
-        self._storage = storage
+    def __init__(self, storage: SqliteStorage, sync_bytes: int) -> None:
+        self._storage, self._begin = storage, partial(storage.begin_snapshot, sync_bytes)
         self._loop = asyncio.get_running_loop()
         self._thread = _ThreadWithResults("snapshots")
         self._tasks: set[asyncio.Task[None]] = set()
@@ -191,7 +191,7 @@ class SnapshotThread:
         async def saving() -> None:
             data: bytes | StorageError
             try:
-                await self._in_thread(lambda: begun.append(self._storage.begin_snapshot()))
+                await self._in_thread(lambda: begun.append(self._begin()))
                 for chunk in chunks:
                     await self._in_thread(partial(begun[0].write, chunk))
                 self._storage.announce_snapshot(bytes(begun[0].reference))

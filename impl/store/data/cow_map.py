@@ -12,19 +12,17 @@ from typing import Generic, TypeVar
 from weakref import WeakSet
 from zlib import crc32
 
-SHARDS = 4096
-"""About 250 keys each for a million keys. A key's shard depends only on its bytes."""
-
 Value = TypeVar("Value")
 
 
 class ShardedMap(Generic[Value]):
-    """A sharded hash map with bytes as keys."""
+    """A sharded hash map with bytes as keys. A key's shard depends only on its bytes."""
 
-    def __init__(self, original: ShardedMap[Value] | None = None) -> None:
-        """Create an empty map, or a copy of ``original``."""
+    def __init__(self, shards: int, original: ShardedMap[Value] | None = None) -> None:
+        """Create an empty map of so many shards, or a copy of ``original``."""
+        self.shards = shards
         self._shards: list[dict[bytes, Value]] = (
-            [{}] * SHARDS if original is None else original._shards
+            [{}] * shards if original is None else original._shards
         )
         self._owns_list = original is None
         """Whether ``_shards`` may be changed in place. It is shared until the first change."""
@@ -48,11 +46,11 @@ class ShardedMap(Generic[Value]):
 
     def get(self, key: bytes) -> Value | None:
         """Return the value of a key, if it exists."""
-        return self._shards[crc32(key) % SHARDS].get(key)
+        return self._shards[crc32(key) % self.shards].get(key)
 
     def put(self, key: bytes, value: Value) -> Value | None:
         """Set the value of a key, and return the previous one."""
-        number = crc32(key) % SHARDS
+        number = crc32(key) % self.shards
         shard = self._shards[number] if number in self._own else self._take(number)
         previous = shard.get(key)
         if previous is None:
@@ -62,7 +60,7 @@ class ShardedMap(Generic[Value]):
 
     def pop(self, key: bytes) -> Value:
         """Remove an existing key, and return its value."""
-        number = crc32(key) % SHARDS
+        number = crc32(key) % self.shards
         self._count -= 1
         return (self._shards[number] if number in self._own else self._take(number)).pop(key)
 
@@ -79,8 +77,8 @@ class ShardedMap(Generic[Value]):
 
     def image(self) -> Iterator[tuple[int, dict[bytes, Value]]]:
         """Iterate over the numbered, non-empty shards as they are now, releasing each in turn."""
-        copy = ShardedMap(self)
-        return ((number, copy.fill(number, {})) for number in range(SHARDS) if copy.shard(number))
+        copy = ShardedMap(self.shards, self)
+        return ((at, copy.fill(at, {})) for at in range(self.shards) if copy.shard(at))
 
     def release_shards(self) -> list[object]:
         """Return the shards to be freed: none for a copy, while another map still uses them."""
@@ -97,7 +95,7 @@ class ShardedMap(Generic[Value]):
     def check(self) -> None:
         """Raise ``ValueError`` if a loaded shard has keys that belong to another one."""
         for number, shard in enumerate(self._shards):
-            if any(crc32(key) % SHARDS != number for key in shard):
+            if any(crc32(key) % self.shards != number for key in shard):
                 raise ValueError(
                     f"shard {number} of the snapshot has keys that belong to another shard"
                 )

@@ -20,10 +20,10 @@ from sortedcontainers import SortedList
 from impl.consensus.background_free import free
 from impl.machine import Failure, Result
 from impl.store.data import floats
-from impl.store.data.cow_map import SHARDS, ShardedMap
+from impl.store.data.cow_map import ShardedMap
 from impl.store.data.glob import matcher
 from impl.store.data.operations import FIRST, OPERATIONS, Declaration, Stores, read, write
-from impl.store.data.revisions import MAX_EVENTS, Timeline
+from impl.store.data.revisions import Timeline
 
 MAX_VALUE_BYTES = 8 << 20
 """The maximum size of a value."""
@@ -31,7 +31,8 @@ MAX_RESULT_BYTES = 16 << 20
 """The approximate limit on the result of one command or transaction."""
 KEY_BYTES, EXPIRY_BYTES = 200, 100
 """The memory that a key takes besides its name and value, and what an expiry adds."""
-SORT_SLICE_KEYS = 1000
+BACKGROUND_KEYS = 10_000
+"""A database with more keys is freed in the background."""
 MAX_SCAN = 10_000
 """One SCAN returns at most about this many keys."""
 MAX_KEYS = 100_000
@@ -84,7 +85,7 @@ class Database:
     ) -> None:
         self.number = number
         self._timeline = timeline
-        self.records = ShardedMap(records)
+        self.records = ShardedMap(timeline.limits.shards, records)
         self.due: SortedList[tuple[int, bytes]] = SortedList()
         """The expiry times with their keys, in order."""
         self._omitted = 0
@@ -163,12 +164,12 @@ class Database:
 
     def image(self) -> Iterator[tuple[int, Shard]]:
         """Return a point-in-time view of the shards, with numbers unique across all databases."""
-        first, image = SHARDS * self.number, self.records.image()
+        first, image = self.records.shards * self.number, self.records.image()
         return ((first + number, shard) for number, shard in image)
 
     def fill(self, number: int, shard: Shard) -> None:
         """Load one shard of keys from a snapshot. Call ``index_expiries`` after the last one."""
-        self.records.fill(number % SHARDS, shard)
+        self.records.fill(number % self.records.shards, shard)
         self._data_bytes += sum(map(len, shard)) + sum([len(r.value) for r in shard.values()])
         self._unindexed += [(r.expires_at, key) for key, r in shard.items() if r.expires_at]
 
@@ -179,12 +180,13 @@ class Database:
         every n-th key is a fair sample.
         """
         entries, self._unindexed = self._unindexed, []
-        pivots = sorted(entries[::SORT_SLICE_KEYS])
+        step = self._timeline.limits.sorted_per_step
+        pivots = sorted(entries[::step])
         parts: list[list[tuple[int, bytes]]] = [[] for _ in range(len(pivots) + 1)]
         while entries:
-            for entry in entries[-SORT_SLICE_KEYS:]:
+            for entry in entries[-step:]:
                 parts[bisect_left(pivots, entry)].append(entry)
-            del entries[-SORT_SLICE_KEYS:]
+            del entries[-step:]
             yield
         for part in parts:
             self.due.update(part)
@@ -347,7 +349,7 @@ class Database:
     @write(FIRST, Stores.NOTHING)
     def flush(self) -> Result:
         """Remove all keys. Record each removal for watchers, unless there are too many to keep."""
-        if len(self.records) <= MAX_EVENTS:
+        if len(self.records) <= self._timeline.limits.flush_events:
             for key, record in [item for shard in self.records for item in shard.items()]:
                 self._remove(key, record)
         else:
@@ -361,8 +363,8 @@ class Database:
 
     def drop(self) -> None:
         """Discard all keys without recording changes."""
-        shards = self.records.release_shards() if len(self.records) > MAX_EVENTS else []
-        self._replace(ShardedMap(), SortedList(), 0, 0)
+        shards = self.records.release_shards() if len(self.records) > BACKGROUND_KEYS else []
+        self._replace(ShardedMap(self.records.shards), SortedList(), 0, 0)
         if shards:
             free(shards)
 
@@ -554,8 +556,8 @@ class Database:
     @read(FIRST)
     def _randomkey(self, draw: int) -> Result:
         """Return a key of the first shard that has one, starting at a random shard."""
-        for number in range(draw, draw + SHARDS):
-            keys = self._live_keys(self.records.shard(number % SHARDS))
+        for number in range(draw, draw + self.records.shards):
+            keys = self._live_keys(self.records.shard(number % self.records.shards))
             if keys:
                 return keys[draw % len(keys)]
         return None
@@ -566,12 +568,12 @@ class Database:
         keys: list[Result] = []
         passes = matcher(b"*" if pattern is None else pattern)
         seen = 0
-        while cursor < SHARDS and seen < min(count, MAX_SCAN):
+        while cursor < self.records.shards and seen < min(count, MAX_SCAN):
             shard = self.records.shard(cursor)
             cursor += 1
             seen += len(shard)
             keys += [key for key in self._live_keys(shard) if passes(key)]
-        return [b"0" if cursor >= SHARDS else b"%d" % cursor, keys]
+        return [b"0" if cursor >= self.records.shards else b"%d" % cursor, keys]
 
 
 def bounded(results: Iterable[Result]) -> Result:

@@ -17,19 +17,18 @@ from typing import TypeAlias
 import msgspec
 
 from impl.machine import Failure, Result
+from impl.store.data.limits import StoreLimits
 
 MAX_EVENTS = 10_000
 """The approximate number of recent changes that are kept."""
-HISTORY_BYTES = 16 << 20
-"""The default limit on their size."""
 MAX_CHANGES = 1000
 """How many events one query returns at most."""
 FORMAT = 1
 """The snapshot format of a state that only operations of the first version have changed."""
 ALL = 1 << 62
 """The number in a position that follows all events of its revision."""
-MAX_QUIET, MAX_QUIET_BYTES = 10_000, 1024
-"""For how many prefixes, and up to which length, quiet periods are remembered."""
+MAX_QUIET_BYTES = 1024
+"""The longest prefix for which quiet periods are remembered."""
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -74,9 +73,8 @@ _decode = msgspec.msgpack.Decoder(list[Event]).decode
 class Timeline:
     """The time, the revision and the recent changes, shared by all databases."""
 
-    def __init__(self, history_bytes: int) -> None:
-        self.history_bytes = history_bytes
-        """The approximate limit on the size of the recent changes."""
+    def __init__(self, limits: StoreLimits) -> None:
+        self.limits = limits
         self.time_ms = 0
         """The log's time."""
         self.skew_ms = 0
@@ -141,7 +139,7 @@ class Timeline:
         size = self._newest_bytes + len(key) + len(value or b"")
         newest.append(Event(revision, number, key, value, database))
         self.revision, self.number, self._newest_bytes = revision, number + 1, size
-        if 100 * len(newest) >= MAX_EVENTS or 100 * size >= self.history_bytes:
+        if 100 * len(newest) >= MAX_EVENTS or 100 * size >= self.limits.history_bytes:
             self._encode_newest()
         return revision
 
@@ -154,7 +152,7 @@ class Timeline:
         self._event_count += len(self._newest)
         self._event_bytes += len(data)
         self._newest, self._newest_bytes = [], 0
-        while self._event_count > MAX_EVENTS or self._event_bytes > self.history_bytes:
+        while self._event_count > MAX_EVENTS or self._event_bytes > self.limits.history_bytes:
             dropped = self._events.popleft()
             self.dropped = dropped.last
             self._event_count -= dropped.events
@@ -221,5 +219,5 @@ class Timeline:
         if len(prefix) <= MAX_QUIET_BYTES:
             self._quiet.pop((database, prefix, since), None)
             self._quiet[database, prefix, since] = until, ALL
-            if len(self._quiet) > MAX_QUIET:
+            if len(self._quiet) > self.limits.quiet_prefixes:
                 del self._quiet[next(iter(self._quiet))]

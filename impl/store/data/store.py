@@ -20,13 +20,12 @@ import msgspec
 
 from impl.consensus.sessions import Packed, Sessions
 from impl.machine import Failure, Result
-from impl.store.data.cow_map import SHARDS
-from impl.store.data.database import Database, Operation, Shard, bounded
+from impl.store.data.database import BACKGROUND_KEYS, Database, Operation, Shard, bounded
 from impl.store.data.dry_run import Meter
 from impl.store.data.limits import StoreLimits
 from impl.store.data.operations import OPERATIONS
 from impl.store.data.preconditions import for_leader, for_log
-from impl.store.data.revisions import FORMAT, MAX_EVENTS, Position, Timeline
+from impl.store.data.revisions import FORMAT, Position, Timeline
 from impl.store.data.sessions_copy import SessionsCopy
 
 DATABASES = 16
@@ -87,7 +86,8 @@ class KeyValueStore:
         self.limits = limits = limits or StoreLimits()
         self.quota = limits.quota
         """The current quota, which ``CONFIG SET maxmemory`` changes."""
-        self._begin(Timeline(limits.history_bytes), [], Sessions(limits.sessions))
+        sessions = Sessions(limits.sessions, limits.session_bytes, limits.session_idle_ms)
+        self._begin(Timeline(limits), [], sessions)
 
     def _begin(self, timeline: Timeline, databases: list[Database], sessions: Sessions) -> None:
         """Install the given state, and rebuild the operation dispatch tables that refer to it."""
@@ -284,7 +284,7 @@ class KeyValueStore:
             yield
         for chunk in rest:
             for number, shard in _decode_shards(chunk):
-                self.database(number // SHARDS).fill(number, shard)
+                self.database(number // self.limits.shards).fill(number, shard)
             yield
         for database in self._databases:
             yield from database.index_expiries()
@@ -327,7 +327,7 @@ class KeyValueStore:
         self._all.clear()
         self._reads.clear()
         for database in self._databases:
-            if len(database.records) > MAX_EVENTS:  # it may have to be freed in the background
+            if len(database.records) > BACKGROUND_KEYS:
                 database.drop()
             vars(database).clear()
 

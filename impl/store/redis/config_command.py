@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from impl.store.data.glob import matches
 from impl.store.data.store import DATABASES, KeyValueStore
 from impl.store.redis.commands.data import SYNTAX, Refused, shown
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.watching.tracking_table import TrackingTable
 
 MAX_LENGTH = 1000
@@ -55,7 +56,9 @@ class RedisConfig:
         fixed: Mapping[str, int] = {},
         tracking: TrackingTable | None = None,
     ) -> None:
-        self._tracking = TrackingTable(0) if tracking is None else tracking
+        self._tracking = (
+            TrackingTable(0, ClientLimits().tracked_keys) if tracking is None else tracking
+        )
         self._store = store
         self._fixed = _FIXED | {name: str(value) for name, value in fixed.items()}
         self._remembered = dict(_REMEMBERED)

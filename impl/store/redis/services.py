@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import TypeVar
 
@@ -13,7 +14,6 @@ from impl.consensus.node.node import Node
 from impl.consensus.node.requests.pending import Answer, NotDone, Outcome
 from impl.machine import Result
 from impl.store.data.batch_header import PREPARED_SINCE
-from impl.store.data.database import MAX_VALUE_BYTES
 from impl.store.redis.clients.interfaces import Connection
 from impl.store.redis.clients.leader_announcements import LeaderAnnouncer
 from impl.store.redis.clients.registry import ClientRegistry
@@ -22,6 +22,7 @@ from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.config_command import RedisConfig
 from impl.store.redis.execution.batching import Batcher
 from impl.store.redis.execution.fair_scheduling import LargeWriteQueue, LoopQueue
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.network.client_memory_limit import ClientMemory
 from impl.store.redis.replies import CODES
 from impl.store.redis.scripts.calls import Host
@@ -39,25 +40,6 @@ SURPLUS_CLIENTS = 16
 """How many connections beyond ``ClientLimits.connections`` may administer the node."""
 TRACKING_SHARE = 16
 """The table of cached keys may take this fraction of ``ClientLimits.memory``, in addition."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClientLimits:
-    """Limits on the resources that clients can use on a node."""
-
-    connections: int = 10_000
-    introduction_s: float = 10.0
-    """The time for the TLS handshake, and then for authentication."""
-    waiting_commands: int = 4096
-    """The number of unanswered commands above which reading from a connection pauses."""
-    waiting_bytes: int = 1 << 20
-    """The same limit in bytes."""
-    commands_at_once: int = 1024
-    """The most commands of one connection in one request to the node."""
-    value: int = MAX_VALUE_BYTES
-    """The maximum size of a key or value, in bytes."""
-    memory: int = 256 << 20
-    """The total bytes for all connections' unfinished and queued commands and unread replies."""
 
 
 @dataclass(eq=False, kw_only=True)
@@ -85,20 +67,21 @@ class ClientServices:
             MIN_ALLOWANCE, self.limits.waiting_bytes, self.limits.waiting_commands
         )
         """Backpressure never applies to a client with at most this many unanswered bytes."""
-        self.memory = ClientMemory(self.limits.memory)
+        self.memory = ClientMemory(self.limits.memory, self.limits.uncounted_bytes)
         self.loop_queue = LoopQueue()
         self.stream_queue = LoopQueue()
         """For XREAD and invalidations, so that no other client queues behind thousands of them."""
-        self.large_writes = LargeWriteQueue()
-        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock)
-        self.reads = Batcher(self._confirm_reads, self.node.read_pacer, self.node.clock)
+        self.large_writes = LargeWriteQueue(self.limits.in_flight_cost)
+        batcher = partial(Batcher, clock=self.node.clock, max_cost=self.limits.large_cost)
+        self.writes = batcher(self.node.write, self.node.write_pacer)
+        self.reads = batcher(self._confirm_reads, self.node.read_pacer)
         self.is_log_late = False
         """See ``Node.is_log_late``."""
         store = self.watchers.store
         host = Host(
             lambda: Session(KNOWN, self.about, sentinel=self.sentinel),
             lambda: self.node.time.is_ahead,
-            self.limits.memory,
+            self.limits,
         )
         self.scripts = Scripts(
             [ScriptRunner(self.new_worker(), host, self.node.deadlines) for _ in range(2)],
@@ -113,7 +96,9 @@ class ClientServices:
         self.clients: set[Connection] = set()
         self.surplus: list[Connection] = []
         """The clients beyond the limit, oldest first."""
-        self.tracking = TrackingTable(self.limits.memory // TRACKING_SHARE)
+        self.tracking = TrackingTable(
+            self.limits.memory // TRACKING_SHARE, self.limits.tracked_keys
+        )
         self.registry = ClientRegistry(self.clients, self.now)
         self.configuration = RedisConfig(
             store,

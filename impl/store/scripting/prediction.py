@@ -17,10 +17,10 @@ from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import COMMANDS, Refused
 from impl.store.redis.scripts.messages import Answer, Progress, Records, Start
 
-UNSENT_BYTES, CALL_BYTES = 64 << 10, 500
-"""How much of predicted commands is sent at once, and what each counts besides its arguments."""
+CALL_BYTES = 500
+"""What a predicted command counts towards the unsent bytes, besides its arguments."""
 
-_store = KeyValueStore(StoreLimits(history_bytes=1 << 40))
+_store = KeyValueStore(StoreLimits(history_bytes=1 << 40, shards=1))
 """Its database 0 has the known keys of the database that the running script has selected."""
 
 
@@ -28,7 +28,7 @@ class Prediction:
     """The commands of one script."""
 
     def __init__(self, start: Start, ask: Callable[[Progress], Answer]) -> None:
-        self._job, times, revision, records = start
+        self._job, times, revision, records, self._max_unsent_bytes = start
         self._ask = ask
         self.unsent: list[list[bytes]] = []
         self._keys: set[bytes] = set()
@@ -41,7 +41,7 @@ class Prediction:
 
     def call(self, args: list[bytes]) -> Result:
         """Return the result of a command. Raise ``LimitExceeded``."""
-        if self._unsent_bytes > UNSENT_BYTES:
+        if self._unsent_bytes > self._max_unsent_bytes:
             self._send(None)
         if self._database.used_bytes + self._key_bytes > MAX_RESULT_BYTES:
             self._learn(None)

@@ -20,9 +20,6 @@ from spec.log import last_index
 
 log = logging.getLogger("impl.admin.server")
 
-CHECK_S = 5.0
-"""The interval between checks. An error is corrected when two in a row have found it."""
-
 
 def share_skew(node: Node, store: KeyValueStore) -> None:
     """Let the node's cluster clock read the store's skew."""
@@ -30,11 +27,11 @@ def share_skew(node: Node, store: KeyValueStore) -> None:
     node.time.is_skew_current = lambda: node.applied_index == last_index(node.server.log)
 
 
-async def correct_clock(node: Node) -> None:
-    """Correct the skew whenever this node leads, until cancelled."""
+async def correct_clock(node: Node, interval_s: float) -> None:
+    """While this node leads, correct an error that two checks in a row find. It never returns."""
     error_ms = 0
     while True:
-        await asyncio.sleep(CHECK_S)
+        await asyncio.sleep(interval_s)
         before_ms, error_ms = error_ms, node.time.skew_error_ms()
         if node.leads and before_ms * error_ms > 0 and node.time.is_checked():
             operation = "set_skew", node.time.skew_ms() + error_ms

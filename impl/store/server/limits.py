@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from impl.consensus.backup.snapshot_download import PIECE_BYTES
 from impl.consensus.member import MemberLimits, limits_of
 from impl.store.config.settings import StoreSettings
 from impl.store.data.limits import StoreLimits
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.network.listener import raise_file_limit
-from impl.store.redis.services import ClientLimits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -17,6 +18,9 @@ class ServerLimits(MemberLimits):
 
     clients: ClientLimits = field(default_factory=ClientLimits)
     store: StoreLimits = field(default_factory=StoreLimits)
+    backup_piece_bytes: int = PIECE_BYTES
+    clock_check_s: float = 5.0
+    """The interval between comparisons of the cluster clock with the wall clocks."""
 
     @classmethod
     def of(cls, settings: StoreSettings) -> ServerLimits:

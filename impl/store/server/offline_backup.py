@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import IO, cast
 
@@ -16,6 +17,7 @@ from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.storage.application_marker import application_of
 from impl.consensus.storage.files import StorageDamaged, StorageError
 from impl.machine import restore_at_once
+from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
 from spec.state import ServerId
 
@@ -27,9 +29,9 @@ _UNREADABLE = (
 """The exceptions that a state machine raises when given an invalid state."""
 
 
-def read_state(saved: VerifiedSnapshot) -> WithAddresses:
+def read_state(saved: VerifiedSnapshot, limits: StoreLimits | None = None) -> WithAddresses:
     """Load the state in a saved snapshot. Raises ``StorageDamaged`` if it is invalid."""
-    store = KeyValueStore()
+    store = KeyValueStore(limits)
     machine = WithAddresses(store)
     try:
         restore_at_once(machine, saved.chunks())
@@ -70,14 +72,15 @@ def restore(
     cluster: str,
     members: Mapping[ServerId, Address],
     directories: Mapping[ServerId, Path],
+    limits: StoreLimits | None = None,
 ) -> None:
     """Create directories of a new cluster from any kind of backup. Raises ``StorageError``."""
-    load = None if saved.about.application else _state_of_new_cluster
+    load = None if saved.about.application else partial(_new_state, limits)
     backup.restore(saved, cluster=cluster, members=members, directories=directories, load=load)
 
 
-def _state_of_new_cluster(saved: VerifiedSnapshot, origin: str) -> WithAddresses:
-    machine = read_state(saved)
+def _new_state(limits: StoreLimits | None, saved: VerifiedSnapshot, origin: str) -> WithAddresses:
+    machine = read_state(saved, limits)
     try:
         cast(KeyValueStore, machine.machine).start_new_cluster(saved.about.saved_at_ms, origin)
     except ValueError:

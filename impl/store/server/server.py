@@ -83,7 +83,7 @@ class StoreServer:
         limits: ServerLimits | None = None,
     ) -> None:
         """Assemble a server. ``clock`` gives time and randomness; a worker runs Lua."""
-        limits = limits or ServerLimits.of(settings)
+        self._limits = limits = limits or ServerLimits.of(settings)
         self._settings = settings
         self._reload_settings = reload_settings
         self._loop = asyncio.get_running_loop()
@@ -129,6 +129,7 @@ class StoreServer:
             member=settings.member,
             count_keys=lambda: self.machine.key_count,
             now_ms=lambda: self.node.time.median_wall_ms(self.node.server.configuration),
+            piece_bytes=limits.backup_piece_bytes,
         )
         self.administration = Administration(
             member=member,
@@ -222,7 +223,7 @@ class StoreServer:
         """Start the background work without which the node can still serve."""
         upkeep: dict[str, Callable[[], Awaitable[None]]] = {
             "announcing the addresses": self.administration.announce_addresses,
-            "correcting the clock": partial(correct_clock, self.node),
+            "correcting the clock": partial(correct_clock, self.node, self._limits.clock_check_s),
         }
         for subject, contexts in self._certificates.items():
             upkeep[f"watching the {subject}"] = partial(self._watch_certificates, subject, contexts)

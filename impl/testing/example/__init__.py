@@ -3,5 +3,4 @@
 ``system_under_test``  assembles the example, and checks that it recovers; start reading here
 ``setup``              what is drawn for it: a deployment, limits, clients and endings
 ``deployment``         how its cluster is installed and created
-``small_limits``       limits that a few dozen requests reach
 """

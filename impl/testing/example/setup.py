@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
-from impl.testing.example import small_limits
 from impl.testing.example.deployment import Deployment
+from impl.testing.simulator import small_limits
 from impl.testing.workloads.traffic import LOCKS, draw_clients
 
 SHORT_ENDINGS = {
@@ -35,7 +35,7 @@ class Setup:
 
     deployment: Deployment = field(default_factory=Deployment)
     limits: Mapping[str, float] = field(default_factory=dict)
-    """Values by their path in ``ServerLimits``, or by the full name of a constant."""
+    """Values by their path in ``ExampleLimits``."""
     clients: Sequence[str] = ()
     """Names of ``workloads.traffic.CLIENTS``."""
     endings: Sequence[str] = ()

@@ -11,7 +11,6 @@ from typing import Literal, TypeVar
 from impl.testing.checks import recovery
 from impl.testing.checks.cluster_time import ClusterTime
 from impl.testing.checks.properties import Monitor
-from impl.testing.example import small_limits
 from impl.testing.example.deployment import Installer
 from impl.testing.example.setup import Setup
 from impl.testing.faults.injection import ONSET_S, Injector
@@ -32,6 +31,7 @@ from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import RECOVERY_S, Operator, agree
 from impl.testing.simulator.nodes import Node, ServerNode
+from impl.testing.simulator.small_limits import limits_with
 from impl.testing.workloads.traffic import LOCKS, Traffic
 from spec.log import last_index
 from spec.properties.base import Step
@@ -56,14 +56,14 @@ class System:
     def __init__(self, size: int, seed: int, setup: Setup) -> None:
         self._stack = ExitStack()
         self.seed, self.setup = seed, setup
-        self._stack.enter_context(small_limits.constants(self.setup.limits))
         self._simulation = self._stack.enter_context(simulate(seed))
         self._random = Random(seed)
         self.loop = loop = self._simulation.loop
         self.timeline = Timeline(loop)
         self.note = self.timeline.note
 
-        deployment, self.limits = self.setup.deployment, small_limits.server_limits(setup.limits)
+        deployment, self.limits = self.setup.deployment, limits_with(setup.limits)
+        loop.window_bytes = self.limits.window_bytes
         settings = {"heartbeat": HEARTBEAT, "request_timeout": deployment.request_timeout}
         self.operator = operator = Operator(loop, self._simulation.disks, size, **settings)
         self.installer = Installer(deployment, self._simulation, operator)

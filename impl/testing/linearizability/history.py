@@ -23,7 +23,6 @@ from math import ceil
 from typing import NamedTuple
 
 from impl.store.data.revisions import Event, Position
-from impl.store.server.limits import ServerLimits
 from impl.testing.linearizability.reference import Change, Outcome, Place, Reference, Version
 from impl.testing.linearizability.requests import (
     Error,
@@ -37,6 +36,7 @@ from impl.testing.linearizability.versions import Versions
 from impl.testing.observation.committed_log import CommittedLog
 from impl.testing.observation.situations import Situation
 from impl.testing.observation.timeline import Timeline
+from impl.testing.simulator.small_limits import ExampleLimits
 
 TOLERANCE_MS = 300
 """By how much the cluster's time may differ from true time."""
@@ -62,9 +62,9 @@ class Assignment(NamedTuple):
 class History:
     """All operations of an example."""
 
-    def __init__(self, log: CommittedLog, limits: ServerLimits, timeline: Timeline) -> None:
+    def __init__(self, log: CommittedLog, limits: ExampleLimits, timeline: Timeline) -> None:
         self._cluster, self._began_ms = log.cluster, log.cluster.loop.true_ms()
-        self.timeline, self.now = timeline, timeline.now
+        self.limits, self.timeline, self.now = limits, timeline, timeline.now
         self.operations: list[Operation] = []
         self.sessions: set[int] = set()
         """The numbers of the sessions that clients have opened."""
@@ -111,7 +111,7 @@ class History:
     def end(self, operation: Operation, reply: object) -> None:
         """Record a parsed reply, or the ``OSError`` that came in its place."""
         operation.reply, operation.status = reply, status_of(reply)
-        operation.check_limit(self.now())
+        operation.check_limit(self.now(), self.limits.clients)
         if operation.status is Status.ANSWERED:
             operation.last, operation.answered_s = len(self._versions) - 1, self.now()
             took_ms = ceil(1000 * (operation.answered_s - operation.sent_s))

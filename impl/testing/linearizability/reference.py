@@ -7,7 +7,7 @@ those with Redis. What the manual promises of transactions, scripts and limits i
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 from typing import Any, NamedTuple
@@ -69,7 +69,7 @@ class Reference:
 
     def __init__(self, limits: ServerLimits) -> None:
         self._quota, self._max_value = limits.store.quota or inf, limits.clients.value
-        self._store = KeyValueStore()
+        self._store = KeyValueStore(replace(limits.store, quota=0))
         self._loaded: Mapping[Place, Record] = {}
         self._touched: set[Place] = set()
         self._largest_bytes = 0
@@ -140,7 +140,7 @@ class Reference:
         if name in ("select", "watch"):
             return b"OK"
         operation = COMMANDS[name].operation([*words])
-        if name in ("scan", "randomkey"):  # they return some keys, and take long on an empty store
+        if name in ("scan", "randomkey"):  # they return some keys
             keys = self._store.execute(database, COMMANDS["keys"].operation([b"KEYS", b"*"]))
             return _Any(partial(_has_only, keys))
         reply = _as_reply(self._store.execute(database, operation))

@@ -13,14 +13,14 @@ import hiredis
 
 from impl.client import NOT_DONE
 from impl.store.redis.commands.data import COMMANDS
-from impl.store.redis.scripts import calls as script_calls
-from impl.store.redis.scripts import runner
+from impl.store.redis.limits import ClientLimits
+from impl.store.redis.scripts import calls, runner
 
 Words = tuple[bytes, ...]
 DATABASES = 0, 0, 1
 REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
 """The error codes that a valid request may get without being executed, whatever the data is."""
-TOO_SLOW, TOO_LARGE = str(runner.TIMED_OUT), str(script_calls.TOO_MANY_CHANGES)
+TOO_SLOW, TOO_LARGE = str(runner.TIMED_OUT), str(calls.TOO_MANY_CHANGES)
 """The errors of a script that meets one of the small limits of an example."""
 ENDINGS = {
     "result": b"return results",
@@ -84,13 +84,13 @@ class Request:
 
     def _evaluation(self) -> list[Words]:
         arguments: list[bytes] = []
-        calls = []
+        made = []
         for name, *rest in self.commands:
             literal = b"'%b' .. '%b'" % (name[:1], name[1:]) if self.hides_names else b"'%b'" % name
             places = [b"ARGV[%d]" % (len(arguments) + n + 1) for n in range(len(rest))]
-            calls.append(b"redis.pcall(%b)" % b", ".join([literal, *places]))
+            made.append(b"redis.pcall(%b)" % b", ".join([literal, *places]))
             arguments += rest
-        source = b"local results = {%b} %b" % (b", ".join(calls), ENDINGS[self.ending])
+        source = b"local results = {%b} %b" % (b", ".join(made), ENDINGS[self.ending])
         declared = [] if self.hides_names else self.keys
         words = b"%d" % len(declared), *declared, *arguments
         if self.is_loaded:
@@ -148,11 +148,11 @@ class Operation:
     watches: tuple[Operation, ...] = ()
     """The WATCH commands on which a transaction depends."""
 
-    def check_limit(self, now_s: float) -> None:
+    def check_limit(self, now_s: float, limits: ClientLimits) -> None:
         """Check that a script which is stopped at a limit can have reached it."""
         text = self.reply.text if isinstance(self.reply, Error) else ""
-        is_quick = now_s - self.sent_s < runner.MAX_ELAPSED_S / 2  # a node's clock may be fast
-        is_small = len(self.request.commands) <= script_calls.MAX_CHANGES
+        is_quick = now_s - self.sent_s < limits.script_s / 2  # a node's clock may be fast
+        is_small = len(self.request.commands) <= limits.script_changes
         assert not (text == TOO_SLOW and is_quick), f"a quick script times out:\n{self}"
         assert not (text == TOO_LARGE and is_small), f"a small script is too large:\n{self}"
 

@@ -15,6 +15,7 @@ LOCAL_ATTRIBUTES = {
     "gone": "memory that is still to be freed",
     "limits": "settings of this node",
     "quota": "a setting of this node",
+    "shards": "one of its limits",
     "_sorted_keys": "an index for this node's watchers",
     "_quiet": "belongs to this node's watchers",
     "_skipped": "spares this node's watchers a TRIMMED after a restore",

@@ -96,6 +96,7 @@ def _restore_directories(system: System, saved: VerifiedSnapshot) -> None:
         cluster=name,
         members=dict(parse_members(operator.members())),
         directories={ServerId(node.member): node.data for node in operator.nodes},
+        limits=system.limits.store,
     )
     with stopped(operator.nodes[0].data) as (_, storage):
         snapshot = storage.load().snapshot

@@ -12,5 +12,6 @@
 ``log_capture``        the log lines of all nodes
 ``scripts``            runs Lua scripts without a child process
 ``nodes``              a server or a replica under a supervisor
+``small_limits``       limits of nodes and clients that a few dozen requests reach
 ``clusters``           the nodes of one cluster, and an operator's commands
 """

@@ -24,8 +24,6 @@ from spec.properties.base import Step
 LATENCY_S = 0.0005, 0.002
 TCP_TIMEOUT_S, RETRANSMISSION_S = 10.0, 900.0
 """How long a connection may make no progress: a client's, and a peer's without TCP_USER_TIMEOUT."""
-WINDOW = 1 << 16
-"""How many bytes may be in flight or unread before they count as the sender's write buffer."""
 
 Factory = Callable[[], asyncio.Protocol]
 Direction = tuple[str, str]
@@ -47,6 +45,8 @@ class NetworkLoop(Loop):
         """When data has last arrived from one machine at another."""
         self.split_share = 0.0
         """The share of writes that arrive in several parts."""
+        self.window_bytes = 1 << 16
+        """How many bytes may be in flight or unread before they count as a write buffer."""
         self.connections: list[Endpoint] = []
         self.closed: WeakKeyDictionary[asyncio.Protocol, Machine] = WeakKeyDictionary()
         """The protocols of the machines' closed connections, for as long as they are not freed."""
@@ -191,12 +191,12 @@ class Endpoint(asyncio.Transport):
                 self.other._enqueue(bytes(data[:middle]))
                 data = data[middle:]
             self.other._enqueue(bytes(data))
-            if self._unread > 2 * WINDOW and not self._is_writer_paused:
+            if self._unread > 2 * self._loop.window_bytes and not self._is_writer_paused:
                 self._is_writer_paused = True
                 self.protocol.pause_writing()
 
     def get_write_buffer_size(self) -> int:
-        return max(0, self._unread - WINDOW)
+        return max(0, self._unread - self._loop.window_bytes)
 
     def is_closing(self) -> bool:
         return self._is_closing

@@ -9,7 +9,6 @@ from random import Random
 from typing import Self, cast
 
 from impl.client.connection import Connection, encode
-from impl.store.server.limits import ServerLimits
 from impl.store.server.server import STOPPING
 from impl.testing.linearizability.history import History
 from impl.testing.linearizability.requests import (
@@ -104,8 +103,8 @@ class Client(Connection):
         end, machine = self.endpoint, self.endpoint.other.machine
         assert machine is not None, "a server runs on a machine"
         is_excused = not self.is_open or machine.pauses or end.hangs or end.other.hangs
-        limits = self.node.limits or ServerLimits()
-        is_excused = is_excused or self.node.raft.queued_bytes > limits.node.queued_bytes
+        limits = self.history.limits.node
+        is_excused = is_excused or self.node.raft.queued_bytes > limits.queued_bytes
         if not is_excused and machine.loop.now - max(end.read_at, end.other.resumed_at) >= REPLY_S:
             late = f"a request hangs: {self.node} has not replied to {shown([*command])}"
             machine.loop.errors.append(f"{late} within {REPLY_S} s")

@@ -11,7 +11,15 @@ from unittest.mock import ANY
 from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
 from impl.testing.linearizability.history import History
 from impl.testing.linearizability.requests import Error, Request
+from impl.testing.simulator.small_limits import ExampleLimits
 from impl.testing.workloads.client import REPLY_S, lose_replies
+
+
+class _Client(Client):
+    def __init__(self, ports: Sequence[int], database: int, limits: ExampleLimits) -> None:
+        self._max_outstanding, self._place_s = limits.outstanding_writes, limits.lock_place_s
+        addresses = [f"127.0.0.1:{port}" for port in ports]
+        super().__init__(addresses, timeout_s=REPLY_S, database=database)
 
 
 class LibraryClient:
@@ -25,8 +33,7 @@ class LibraryClient:
     def client(self) -> Client:
         """The client that knows the present members."""
         if (ports := tuple(self._ports)) not in self._clients:
-            addresses = [f"127.0.0.1:{port}" for port in ports]
-            self._clients[ports] = Client(addresses, timeout_s=REPLY_S, database=self.database)
+            self._clients[ports] = _Client(ports, self.database, self._history.limits)
         return self._clients[ports]
 
     async def request(self, request: Request, cancel_after_s: float | None = None) -> None:

@@ -14,8 +14,6 @@ APPLY_S_PER_BYTE = 5e-7
 """The worst-case cost of applying: many small keys, on a busy machine."""
 SLOWER = 4
 """Other servers may be slower by this factor."""
-LARGE = 1 << 18
-"""Fewer bytes than this are applied too quickly to need a grace period."""
 LATEST = 100
 """How many of the latest entries are examined."""
 
@@ -23,8 +21,8 @@ LATEST = 100
 class ApplyGracePeriod:
     """Estimates how long other servers may still be busy applying entries."""
 
-    def __init__(self, clock: LoopClock, heartbeat_s: float) -> None:
-        self._heartbeat_s = heartbeat_s
+    def __init__(self, clock: LoopClock, heartbeat_s: float, min_bytes: int) -> None:
+        self._heartbeat_s, self._min_bytes = heartbeat_s, min_bytes
         self._clock = clock
         self._others_apply_until = 0.0
 
@@ -42,4 +40,4 @@ class ApplyGracePeriod:
         latest = range(max(applied + 1, last - LATEST), last + 1)
         entries = [entry_at(server.log, Index(index)) for index in latest]
         size = sum(len(e.payload.data) for e in entries if e and isinstance(e.payload, Command))
-        return max(measured_s, size * APPLY_S_PER_BYTE if size >= LARGE else 0.0)
+        return max(measured_s, size * APPLY_S_PER_BYTE if size >= self._min_bytes else 0.0)

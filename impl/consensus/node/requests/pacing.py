@@ -15,6 +15,7 @@ from asyncio import TimerHandle
 from collections.abc import Callable
 
 from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.round_trips import RoundTrips
 
 MIN_WAIT_S = 0.001
@@ -27,20 +28,18 @@ SPACING = 0.8
 """The interval between batches, in service times. Below 1, a delay fades instead of recurring."""
 BATCHES_PER_ROUND = 12
 """At most this many batches overlap, which adds a 24th of a round to the mean latency."""
-FULL_BATCH = 512
-"""A batch with this many clients expects no more, since the cost per client is already small."""
 
 
 class Pacer:
     """Paces the writes of a node, or its reads."""
 
     def __init__(
-        self, clock: LoopClock, round_trips: RoundTrips, max_wait_s: float, wake: Callable[[], None]
+        self, clock: LoopClock, round_trips: RoundTrips, limits: Limits, wake: Callable[[], None]
     ) -> None:
         """``wake`` is called when a wait has timed out."""
         self._clock = clock
         self._round_trips = round_trips
-        self._max_wait_s = max_wait_s
+        self._max_wait_s, self._full_batch = limits.batching_s, limits.full_batch
         self._wake = wake
         self.service_s = MIN_WAIT_S
         """The service time of the last batch, within the bounds of a wait."""
@@ -128,7 +127,7 @@ class Pacer:
         """Let the next batch wait for clients that were just answered."""
         now = self._clock.now()
         self._measure_round(now)  # with many clients, writing the replies is most of it
-        self._expected = min(max(self._expected, self._clients) + clients, FULL_BATCH)
+        self._expected = min(max(self._expected, self._clients) + clients, self._full_batch)
         self._expected_until = now + self.service_s
         if self._timer is not None and not self._is_extended:
             self._is_extended = True

@@ -17,15 +17,14 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import Protocol
 
+from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.deadlines import TOO_LATE
 from impl.consensus.node.requests.pending import PendingWrite
 from impl.consensus.node.requests.writes import Writes, commands_in
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Log, Server, Term
 
-MAX_UNAPPLIED_ENTRIES = 64
-MAX_UNAPPLIED_BYTES = 1 << 20
-"""If more than this is not yet applied, waiting for it is better than executing it twice."""
+Unapplied = Sequence[tuple[int, Sequence[bytes]]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,7 +33,7 @@ class Draft:
 
     time_ms: int
     writes: Sequence[PendingWrite]
-    unapplied: Sequence[tuple[int, Sequence[bytes]]]
+    unapplied: Unapplied
     """The time and the commands of each entry between the state machine's state and this one."""
     version: int
     member: int
@@ -128,9 +127,9 @@ def _end_of(server: Server) -> tuple[Term, Index]:
     return server.current_term, last_index(server.log)
 
 
-def unapplied_entries(log: Log, applied: Index) -> list[tuple[int, list[bytes]]] | None:
+def unapplied_entries(log: Log, applied: Index, limits: Limits) -> Unapplied | None:
     """Decode the entries after ``applied``; return ``None`` if they are too many, or compacted."""
-    if last_index(log) - applied > MAX_UNAPPLIED_ENTRIES:
+    if last_index(log) - applied > limits.unapplied_entries:
         return None
     payloads = []
     for index in range(applied + 1, last_index(log) + 1):
@@ -138,6 +137,6 @@ def unapplied_entries(log: Log, applied: Index) -> list[tuple[int, list[bytes]]]
             return None
         if isinstance(entry.payload, Command):
             payloads.append(entry.payload)
-    if sum(len(payload.data) for payload in payloads) > MAX_UNAPPLIED_BYTES:
+    if sum(len(payload.data) for payload in payloads) > limits.unapplied_bytes:
         return None
     return [commands_in(payload) for payload in payloads]

@@ -111,7 +111,8 @@ class Proposer:
         self.writes.put_back(writes)
         if preparer is None or self.applying.is_restoring:
             return  # the writes wait until the whole log is applied
-        if (unapplied := unapplied_entries(server.log, self.applying.index)) is not None:
+        unapplied = unapplied_entries(server.log, self.applying.index, self.limits)
+        if unapplied is not None:
             version, member = self._oldest_recipient()
             draft = Draft(
                 time_ms=now_ms,

@@ -29,8 +29,6 @@ from spec.events import ClientRequestAccepted
 from spec.log import last_index
 from spec.state import Command, Index, ServerId, Term
 
-LARGE_BATCH = 64 << 10
-"""A batch of more bytes waits only for the commit of the last, not for any clients."""
 ADDRESS_PREFIX = b"\x00member-address\x00"
 """Every command to the address book begins with this, and no command of the state machine may."""
 
@@ -98,7 +96,7 @@ class Writes:
 
     def is_due(self) -> bool:
         """Return whether the queued writes should leave now."""
-        if self.queued_bytes > LARGE_BATCH:
+        if self.queued_bytes > self.limits.large_batch_bytes:
             server = self.core.server
             if not self.core.leads or server.commit_index == last_index(server.log):
                 return True

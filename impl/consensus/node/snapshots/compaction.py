@@ -32,8 +32,6 @@ LARGE = 16 << 20
 """Compacted entries of more bytes than this are freed in the background."""
 SMALLEST_LOG = 8 << 20
 """A small quota does not lower the size threshold for a snapshot below this many bytes."""
-TRANSFER_IDLE_S = 5.0
-"""A transfer counts as over if the peer requests no further piece within this time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +63,10 @@ class CompactionLimits:
     """The minimum pause between two slices of a restore."""
     lost_after_s: float = 0.5
     """A piece that does not arrive within this time is requested again."""
+    transfer_idle_s: float = 5.0
+    """A transfer counts as over if the peer requests no further piece within this time."""
+    refetch_s: float = 10.0
+    """The delay before a download that could not be stored is retried; longer than the last."""
 
 
 @dataclass(eq=False, kw_only=True)
@@ -94,7 +96,7 @@ class Compaction:
         """The factor on the snapshot thresholds; above 1 if the last snapshot is large."""
         self._keys = 0
         """The peak number of keys since a drop in that number last triggered a snapshot."""
-        self._asked_at = -TRANSFER_IDLE_S
+        self._asked_at = -self.limits.transfer_idle_s
         """When a peer last requested a piece."""
         self._receiver = ServerId(0)
         """The peer that last requested a piece."""
@@ -181,7 +183,7 @@ class Compaction:
         Without this delay, a server on a slow link would never catch up. The log stays bounded.
         A requested compaction waits only for a transfer in progress, since the peer may be down.
         """
-        is_transferring = self.clock.now() - self._asked_at < TRANSFER_IDLE_S
+        is_transferring = self.clock.now() - self._asked_at < self.limits.transfer_idle_s
         is_wanted = base_index(server.log) < self._wanted
         if isinstance(server.role, Leader) and self._receiver in peers(server) and not is_wanted:
             is_transferring |= server.role.match_index.get(self._receiver, index) < index

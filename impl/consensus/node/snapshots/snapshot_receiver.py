@@ -16,6 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.storage.files import StorageError
 from impl.consensus.storage.snapshots import Reference, SnapshotFileReceiver
 from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
@@ -31,9 +32,6 @@ QUEUE_S = 0.020
 
 DECAY = 0.8
 """Each loss doubles the time after which a piece counts as lost, and each arrival lowers it."""
-
-PAUSE_S = 10.0
-"""The delay before a download that could not be stored is retried; see ``TRANSFER_IDLE_S``."""
 
 
 @dataclass(slots=True, eq=False)
@@ -65,8 +63,7 @@ class SnapshotFetcher:
     receive: Callable[[bytes], SnapshotFileReceiver]
     finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
     clock: LoopClock
-    lost_after_s: float
-    max_pieces: int
+    limits: CompactionLimits
     send: Callable[[ServerId, FetchSnapshot], object]
     install: Callable[[ServerId, InstallSnapshot], None]
 
@@ -77,10 +74,10 @@ class SnapshotFetcher:
     @property
     def failure(self) -> str:
         """Why the leader's snapshot cannot be stored, or the empty string."""
-        return self._failure if self.clock.now() < self._not_before + PAUSE_S else ""
+        return self._failure if self.clock.now() < self._not_before + self.limits.refetch_s else ""
 
     def _fail(self, error: StorageError) -> None:
-        self._failure, self._not_before = str(error), self.clock.now() + PAUSE_S
+        self._failure, self._not_before = str(error), self.clock.now() + self.limits.refetch_s
 
     def on_install(self, source: ServerId, message: InstallSnapshot, server: Server) -> None:
         """Handle ``InstallSnapshot``: fetch the file first, unless the snapshot is obsolete."""
@@ -101,7 +98,7 @@ class SnapshotFetcher:
                 return
         self._abort()
         if self.clock.now() < self._not_before:
-            return  # the last download has failed; see ``PAUSE_S``
+            return  # the last download has failed; see ``refetch_s``
         try:
             size = Reference.of(snapshot.data).size
             receiver = self.receive(snapshot.data)
@@ -109,7 +106,9 @@ class SnapshotFetcher:
             self._fail(error)
             return
         now = self.clock.now()
-        self._fetch = Fetch(source, snapshot, message, receiver, size, now, self.lost_after_s)
+        self._fetch = Fetch(
+            source, snapshot, message, receiver, size, now, self.limits.lost_after_s
+        )
         self._request_more(self._fetch)
 
     def on_piece(self, piece: SnapshotPiece) -> None:
@@ -135,7 +134,7 @@ class SnapshotFetcher:
         """Handle a change of the connections to a peer. A piece that hung there is no measure."""
         if (fetch := self._fetch) is not None and fetch.source == peer:
             fetch.in_flight.clear()
-            fetch.lost_after_s = self.lost_after_s
+            fetch.lost_after_s = self.limits.lost_after_s
 
     def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
         """Allow more snapshot pieces in flight while latency stays low, and fewer otherwise."""
@@ -145,9 +144,11 @@ class SnapshotFetcher:
             _, asked_at = fetch.in_flight.popleft()
             took_s = now - asked_at
             fetch.fastest_s = min(fetch.fastest_s, took_s)
-            fetch.lost_after_s = max(self.lost_after_s, DECAY * fetch.lost_after_s, 4 * took_s)
+            fetch.lost_after_s = max(
+                self.limits.lost_after_s, DECAY * fetch.lost_after_s, 4 * took_s
+            )
             if took_s <= fetch.fastest_s + QUEUE_S:
-                fetch.window = min(fetch.window + 1, self.max_pieces)
+                fetch.window = min(fetch.window + 1, self.limits.pieces)
             elif fetch.window > 1:
                 fetch.window -= 1
 

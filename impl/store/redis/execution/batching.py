@@ -15,7 +15,6 @@ from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Submit, Unknown
 from impl.machine import Result
-from impl.store.redis.execution.fair_scheduling import LARGE
 
 
 class Requester(Protocol):
@@ -35,10 +34,10 @@ class Batcher:
     Other clients are not awaited.
     """
 
-    def __init__(self, ask: Submit, pacer: Pacer, clock: LoopClock) -> None:
+    def __init__(self, ask: Submit, pacer: Pacer, clock: LoopClock, max_cost: int) -> None:
         self._pacer = pacer
         self._clock = clock
-        self._ask = ask
+        self._ask, self._max_cost = ask, max_cost
         self._clients: list[Requester] = []
         self._ends: list[int] = []
         """For each client, where its commands end in the batch."""
@@ -57,7 +56,7 @@ class Batcher:
         self._cost += cost
         if idle_s <= self._pacer.service_s:
             self._prompt_clients += 1
-        if self._cost > LARGE:
+        if self._cost > self._max_cost:
             self._submit()
         elif len(self._clients) == 1:
             self._clock.call_soon(self._submit)

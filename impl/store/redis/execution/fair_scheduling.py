@@ -14,16 +14,10 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 
-SLICE_BYTES = 16 << 10
-"""The input parsed in one turn: a few hundred commands, or about a millisecond."""
 UNAUTHENTICATED_SLICE_BYTES = 4 << 10
-"""The same limit before authentication. It is lower because rejecting a command takes longer."""
+"""The input parsed in one turn before authentication: little, since rejecting a command is slow."""
 SLICE_S = 0.001
 """The time spent on one client's replies in one turn."""
-LARGE = 64 << 10
-"""The cost above which a write request is large."""
-MAX_IN_FLIGHT = 2 << 20
-"""The limit on the cost of all large requests in flight; a single one may exceed it."""
 COMMAND_COST = 100
 """The fixed cost of a command, added to its size in bytes."""
 COPIED_PER_COST = 8
@@ -58,7 +52,8 @@ class LoopQueue:
 class LargeWriteQueue:
     """A queue of large write requests."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_cost: int) -> None:
+        self._max_cost = max_cost
         self.is_moving = True
         """Whether the last request succeeded. Then waiting is backpressure, with no deadline."""
         self._in_flight = 0
@@ -84,8 +79,8 @@ class LargeWriteQueue:
         self._start_waiting()
 
     def _start_waiting(self) -> None:
-        waiting = self._waiting
-        while waiting and (not self._in_flight or self._in_flight + waiting[0][0] <= MAX_IN_FLIGHT):
+        waiting, limit = self._waiting, self._max_cost
+        while waiting and (not self._in_flight or self._in_flight + waiting[0][0] <= limit):
             cost, begin = waiting.popleft()
             self._in_flight += cost
             begin()

@@ -29,7 +29,7 @@ from impl.store.redis.command_actions import (
     Write,
 )
 from impl.store.redis.execution.batching import Requester
-from impl.store.redis.execution.fair_scheduling import COMMAND_COST, LARGE
+from impl.store.redis.execution.fair_scheduling import COMMAND_COST
 from impl.store.redis.execution.pipeline_batches import (
     COPYING,
     Backlog,
@@ -116,8 +116,7 @@ class Pipeline:
 
     def _extend_logged(self, running: list[Action]) -> bool:
         """Add the commands that can share a log entry; return whether they must be prepared."""
-        limit, scripts = self._services.limits.commands_at_once, self._services.scripts
-        is_prepared = extend_logged(running, self.backlog, limit, scripts)
+        is_prepared = extend_logged(running, self.backlog, self._services)
         if self.tracker is not None:  # the batch's own invalidations would evict what they read
             put_back_last_reads(running, self.backlog)
         return is_prepared
@@ -182,7 +181,7 @@ class Pipeline:
         cost = 0
         for action in running:
             if type(action) in COPYING:
-                cost = limit_copying(running, self.backlog, services.watchers.store)
+                cost = limit_copying(running, self.backlog, services)
                 break
         requester: Requester = self if self.tracker is None else self.tracker
         if is_prepared:
@@ -203,7 +202,7 @@ class Pipeline:
             self.tracker.hold(running)
             commands = self.tracker.enclose(commands)
         idle_s = services.now() - self.answered_at
-        if cost > LARGE:
+        if cost > services.limits.large_cost:
             self._write_large(requester, commands, cost)
         elif is_prepared:
             services.writes.add_alone(requester, commands, idle_s, self._first.deadline)

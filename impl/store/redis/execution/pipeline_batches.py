@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import deque
 
 from impl.store.data.cost import CopyEstimate
-from impl.store.data.store import KeyValueStore
 from impl.store.redis.command_actions import (
     Action,
     DerivedRead,
@@ -24,8 +23,8 @@ from impl.store.redis.command_actions import (
     Write,
     pack,
 )
-from impl.store.redis.execution.fair_scheduling import COPIED_PER_COST, MAX_IN_FLIGHT
-from impl.store.redis.scripts.eval_commands import Scripts
+from impl.store.redis.execution.fair_scheduling import COPIED_PER_COST
+from impl.store.redis.services import ClientServices
 
 COPYING = frozenset({Rewrite, Execute})
 """The kinds of writes that can store more than their commands contain."""
@@ -48,7 +47,7 @@ def extend_unlogged(running: list[Action], backlog: Backlog, limit: int) -> None
         backlog.popleft()
 
 
-def extend_logged(running: list[Action], backlog: Backlog, limit: int, scripts: Scripts) -> bool:
+def extend_logged(running: list[Action], backlog: Backlog, services: ClientServices) -> bool:
     """Extend a write or a script with the commands that can share its log entry.
 
     Return whether the leader must prepare one of those. That is so for a script, and for a read
@@ -56,8 +55,8 @@ def extend_logged(running: list[Action], backlog: Backlog, limit: int, scripts: 
     would keep every intermediate value in memory.
     """
     is_prepared, may_grow, script_bytes = False, type(running[0]) in COPYING, 0
-    can_prepare = scripts.leader_prepares()
-    while backlog and len(running) < limit:
+    limits, can_prepare = services.limits, services.scripts.leader_prepares()
+    while backlog and len(running) < limits.commands_at_once:
         action = backlog[0]
         if isinstance(action, Write):
             may_grow = may_grow or type(action) in COPYING
@@ -69,8 +68,8 @@ def extend_logged(running: list[Action], backlog: Backlog, limit: int, scripts: 
             packed = pack(("exec", [], [action.query]))
             action = LoggedRead(action.protocol, packed, action, cached_keys=action.cached_keys)
         elif isinstance(action, Script):
-            script_bytes += scripts.size_of(action)
-            if action.is_management or not can_prepare or script_bytes > MAX_IN_FLIGHT:
+            script_bytes += services.scripts.size_of(action)
+            if action.is_management or not can_prepare or script_bytes > limits.in_flight_cost:
                 break
             is_prepared = True
         elif not isinstance(action, Local) or action.follows:
@@ -95,9 +94,9 @@ def put_back_last_reads(running: list[Action], backlog: Backlog) -> None:
     put_back(running, backlog, kept)
 
 
-def limit_copying(running: list[Action], backlog: Backlog, store: KeyValueStore) -> int:
+def limit_copying(running: list[Action], backlog: Backlog, services: ClientServices) -> int:
     """Shorten a batch that would copy too many bytes; return the cost of what it copies."""
-    copied = CopyEstimate(store)
+    copied = CopyEstimate(services.watchers.store)
     for count, action in enumerate(running, 1):
         if type(action) is Write:
             copied.note_value(len(action.packed))
@@ -106,7 +105,7 @@ def limit_copying(running: list[Action], backlog: Backlog, store: KeyValueStore)
         elif type(action) is Execute:
             for step in action.steps:
                 copied.add(step)
-        if copied.total > COPIED_PER_COST * MAX_IN_FLIGHT:
+        if copied.total > COPIED_PER_COST * services.limits.in_flight_cost:
             put_back(running, backlog, count)
             break
     return copied.total // COPIED_PER_COST

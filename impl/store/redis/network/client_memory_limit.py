@@ -8,15 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-UNCOUNTED = 64 << 10
-"""A connection that holds no more than this is not counted."""
-
 
 class ClientMemory:
-    """Tracks the memory of each connection that holds more than ``UNCOUNTED``."""
+    """Tracks the memory of each connection that holds more than ``uncounted`` bytes."""
 
-    def __init__(self, limit: int) -> None:
-        self.limit = limit
+    def __init__(self, limit: int, uncounted: int) -> None:
+        self.limit, self.uncounted = limit, uncounted
         self.total = 0
         self._sizes: dict[Callable[[int], None], int] = {}
         """Keyed by the function that closes the connection, which is called with the limit."""
@@ -27,7 +24,7 @@ class ClientMemory:
         Return the bytes counted for this connection, which is 0 if it holds little.
         """
         self.total -= self._sizes.pop(close, 0)
-        if size > UNCOUNTED:
+        if size > self.uncounted:
             self._sizes[close] = size
             self.total += size
         while self.total > self.limit:

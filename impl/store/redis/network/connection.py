@@ -15,21 +15,14 @@ from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.transport.connections import tune_socket
 from impl.store.redis.command_actions import Execute, Script
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.execution.fair_scheduling import (
-    SLICE_BYTES,
-    SLICE_S,
-    UNAUTHENTICATED_SLICE_BYTES,
-)
+from impl.store.redis.execution.fair_scheduling import SLICE_S, UNAUTHENTICATED_SLICE_BYTES
 from impl.store.redis.execution.pipeline import Pipeline
-from impl.store.redis.network.client_memory_limit import UNCOUNTED
 from impl.store.redis.replies import code_of, error
 from impl.store.redis.services import ClientServices
 from impl.store.redis.session import TOO_MANY, Session
 
 log = logging.getLogger("impl.redis.connection")
 
-WRITE_SLICE_BYTES = 1 << 18
-"""After this many bytes of replies, encoding pauses until the client's next turn."""
 POLL_S = 0.01
 GONE_S = 0.5
 """How long a script may outlive its client, who may have sent it without awaiting the reply."""
@@ -43,7 +36,7 @@ class ClientConnection(asyncio.Protocol):
     """The connection of one client."""
 
     def __init__(self, services: ClientServices) -> None:
-        self._services = services
+        self._services, self._limits = services, services.limits
         self.session = Session(
             KNOWN,
             services.about,
@@ -89,7 +82,7 @@ class ClientConnection(asyncio.Protocol):
             self.session.restrict()
             loop.call_later(SURPLUS_SILENCE_S, self._refuse_if_silent)
         if not self.session.identity.is_authenticated:
-            delay = self._services.limits.introduction_s
+            delay = self._limits.introduction_s
             self._auth_timer = loop.call_later(delay, self._close_if_unauthenticated)
 
     def _refuse_if_silent(self) -> None:
@@ -143,8 +136,8 @@ class ClientConnection(asyncio.Protocol):
         self._services.memory.note(self.evict, 0)
         if self._pipeline.tracker is not None:
             self._pipeline.tracker.close()
-        if self._unanswered_bytes + len(self._unread) > UNCOUNTED:  # too much to keep after a close
-            self._pipeline.backlog.clear()
+        if self._unanswered_bytes + len(self._unread) > self._limits.uncounted_bytes:
+            self._pipeline.backlog.clear()  # it is too much to keep after a close
             self._unread = b""
         self._is_slow = False
         self.eof_received()
@@ -169,9 +162,8 @@ class ClientConnection(asyncio.Protocol):
     def _slice_bytes(self) -> int:
         """How many bytes to parse before other clients get a turn; a long argument is not split."""
         is_authenticated = self.session.identity.is_authenticated
-        return max(
-            SLICE_BYTES if is_authenticated else UNAUTHENTICATED_SLICE_BYTES, self.session.missing
-        )
+        limit = self._limits.read_slice_bytes if is_authenticated else UNAUTHENTICATED_SLICE_BYTES
+        return max(limit, self.session.missing)
 
     def _parse_slice(self) -> None:
         """Parse a slice of the unread input, ending at a command's end if possible."""
@@ -194,7 +186,10 @@ class ClientConnection(asyncio.Protocol):
             self.proceed()
         if self._unanswered_bytes > self._services.min_allowance and self._must_pause():
             self._throttle()
-        if self._counted or self._kept_bytes + self._unanswered_bytes > UNCOUNTED:
+        if (
+            self._counted
+            or self._kept_bytes + self._unanswered_bytes > self._limits.uncounted_bytes
+        ):
             self._count_memory()
 
     def pause_writing(self) -> None:
@@ -233,7 +228,7 @@ class ClientConnection(asyncio.Protocol):
 
     def _must_pause(self) -> bool:
         """Return whether there is no room for further commands."""
-        limits = self._services.limits
+        limits = self._limits
         return (
             bool(self._unread)
             or len(self._pipeline.backlog) + len(self._pipeline.running) > limits.waiting_commands
@@ -343,7 +338,7 @@ class ClientConnection(asyncio.Protocol):
                     reply = b""
                 ready.append(reply)
                 size += len(reply)
-                if size > WRITE_SLICE_BYTES or now() > end:
+                if size > self._limits.write_slice_bytes or now() > end:
                     self._has_yielded = True
                     self._services.loop_queue.add(self._begin_turn)
                     break

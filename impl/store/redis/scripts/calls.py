@@ -20,12 +20,12 @@ from impl.store.redis.command_actions import pack
 from impl.store.redis.commands.command_info import find
 from impl.store.redis.commands.data import COMMANDS, Operation, Refused, within
 from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.scripts.messages import Answer, Job, Records, Start
 from impl.store.redis.session import Session
 
-MAX_CHANGES = 10_000
 MAX_CHANGED_BYTES = 16 << 20
-"""The limits on a script's changes; the byte limit is that of a transaction."""
+"""The limit on a script's changes, which is that of a transaction."""
 MAX_EFFECTS_BYTES = 24 << 20
 """The limit on the changes of a script and its reply together, which share a log entry."""
 MIN_HELD_BYTES = 32 << 20
@@ -55,7 +55,7 @@ class Host:
     new_session: Callable[[], Session]
     """Returns a connection for the commands that are not about data, such as INFO and SELECT."""
     is_clock_ahead: Callable[[], bool] = lambda: False
-    client_memory: int = 0
+    limits: ClientLimits = field(default_factory=ClientLimits)
 
 
 class Calls(Meter):
@@ -82,7 +82,8 @@ class Calls(Meter):
         """Return the message that starts the script."""
         timeline = self._copy.timeline
         times = timeline.time_ms, timeline.skew_ms, timeline.clock_ms
-        return self._job, times, timeline.revision, self._records(self._job.keys)
+        records = self._records(self._job.keys)
+        return self._job, times, timeline.revision, records, self._host.limits.predicted_bytes
 
     def answer(self, args: list[bytes] | None) -> Answer:
         """Execute the command that the worker awaits, if any, and return the message for it."""
@@ -169,7 +170,8 @@ class Calls(Meter):
             return result
         effects, change = self._effects, pack(within(self._database, operation))
         self._changed_bytes += len(change)
-        if self._changed_bytes > MAX_CHANGED_BYTES or len(effects.changes) == MAX_CHANGES:
+        is_full = len(effects.changes) == self._host.limits.script_changes
+        if is_full or self._changed_bytes > MAX_CHANGED_BYTES:
             raise LimitExceeded(TOO_MANY_CHANGES)
         self._result_bytes += len(result) if isinstance(result, bytes) else 0
         is_dropped = self._result_bytes > MAX_RESULT_BYTES and isinstance(result, bytes)
@@ -187,7 +189,7 @@ class Calls(Meter):
 
     def _hold(self, size: int) -> None:
         self._held_bytes += size
-        if self._held_bytes > (limit := max(self._host.client_memory, MIN_HELD_BYTES)):
+        if self._held_bytes > (limit := max(self._host.limits.memory, MIN_HELD_BYTES)):
             text = f"the script's keys take more than {limit} bytes: raise max-client-memory"
             raise LimitExceeded(Failure("OOM", text))
 

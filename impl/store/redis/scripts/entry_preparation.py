@@ -34,9 +34,6 @@ from impl.store.redis.services import ClientServices
 
 log = logging.getLogger("impl.redis.entry_preparation")
 
-BUDGET_S = 0.05
-BUDGET_BYTES = 4 << 20
-"""What the prepared batches of one entry may take: time, and bytes of effects and results."""
 MAX_ENTRY_BYTES = 28 << 20
 """No script makes an entry longer than this, since it must fit into one message."""
 
@@ -98,7 +95,8 @@ class _Entry:
 
     @property
     def _is_spent(self) -> bool:
-        return self._spent_s > BUDGET_S or self._spent_bytes > BUDGET_BYTES
+        limits = self._services.limits
+        return self._spent_s > limits.prepared_s or self._spent_bytes > limits.prepared_bytes
 
     async def _add_all(self) -> None:
         """Add writes, up to the first prepared one for which no budget is left."""

@@ -37,7 +37,6 @@ from impl.store.redis.commands.data import (
     unchanged,
     wrong_number,
 )
-from impl.store.redis.execution.fair_scheduling import LARGE
 from impl.store.redis.replies import RETRIED, Rendered, encode
 from impl.store.redis.scripts.calls import Effects
 from impl.store.redis.scripts.messages import Job, digest
@@ -51,6 +50,8 @@ FLAGS = {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cros
 MAX_KNOWN = 1000
 MAX_KNOWN_BYTES = 16 << 20
 """The limits of the script cache, which evicts the least recently used."""
+LONG_REPLY = 64 << 10
+"""A longer one is rendered in a thread: a million elements would delay the heartbeats."""
 CONFLICT = NotDone("other clients kept changing the keys of the script", RETRIED)
 NOT_BUSY = Failure("NOTBUSY", "No scripts in execution right now.")
 
@@ -297,8 +298,8 @@ async def reply_of(action: Script, job: Job, result: Result) -> Result:
         value: Any = decode_result(reply)
         return Rendered(value if job.protocol == 3 else encode(value, action.protocol))
 
-    # A million elements would keep the event loop from its heartbeats.
-    return cast(Result, await asyncio.to_thread(rendered) if len(reply) > LARGE else rendered())
+    is_long = len(reply) > LONG_REPLY
+    return cast(Result, await asyncio.to_thread(rendered) if is_long else rendered())
 
 
 def _done(result: Any) -> Done:

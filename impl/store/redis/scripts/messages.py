@@ -36,8 +36,8 @@ class Job(msgspec.Struct, array_like=True):
     """The ``maxmemory`` of the node that received it."""
 
 
-Start: TypeAlias = tuple[Job, tuple[int, int, float], int, Records]
-"""To the worker: a script, its store's times and revision, and the script's declared keys."""
+Start: TypeAlias = tuple[Job, tuple[int, int, float], int, Records, int]
+"""To the worker: a script, its store's times and revision, its keys, and ``predicted_bytes``."""
 
 
 class Progress(msgspec.Struct, array_like=True):

@@ -24,14 +24,15 @@ from impl.consensus.node.requests.deadlines import TOO_LATE, Deadlines
 from impl.machine import Failure
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import shown
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.replies import failure_of
 from impl.store.redis.scripts.calls import Calls, Effects, Host
 from impl.store.redis.scripts.messages import MAX_LUA_S, Answer, Job, Progress, Start, framed
 
 log = logging.getLogger("impl.redis.scripts")
 
-MAX_ELAPSED_S, START_S = 4.0, 30.0
-"""The time for a script with all its commands, and apart from that for the start of a worker."""
+START_S = 30.0
+"""The time for the start of a worker, which does not count as a script's."""
 SLOW_S = 0.1
 """After this time a script is slow, and can be killed."""
 PAUSE_S = 0.5
@@ -44,8 +45,8 @@ KILLED = Failure("ERR", "Script killed by user with SCRIPT KILL: it has changed 
 STOPPED = Failure("TRYAGAIN", "SHUTDOWN this node is shutting down")
 TIMED_OUT = Failure(
     "ERR",
-    f"the script was stopped after {MAX_LUA_S:g} s of CPU time in Lua or {MAX_ELAPSED_S:g} s "
-    "in all: it has changed nothing",
+    f"the script was stopped after {MAX_LUA_S:g} s of CPU time in Lua or "
+    f"{ClientLimits().script_s:g} s in all: it has changed nothing",
 )
 
 _decode = msgspec.msgpack.Decoder(Progress).decode
@@ -87,7 +88,7 @@ class ScriptRunner:
         self._timer = asyncio.get_running_loop().call_later(SLOW_S, self._count_time, self._now())
         if since is not None and self.worker.is_ready:
             self._elapsed_s += min(self._now() - since, PAUSE_S)
-        if self._elapsed_s >= MAX_ELAPSED_S:
+        if self._elapsed_s >= self._host.limits.script_s:
             self._stop(TIMED_OUT)
         elif self.is_slow and self._elapsed_s + SLOW_S > self._allowed_s:
             self._deadlines.on_overrun()

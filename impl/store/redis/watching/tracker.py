@@ -15,7 +15,7 @@ from typing import cast
 
 from impl.consensus.node.requests.pending import Answer, NotDone, Outcome, Unknown
 from impl.machine import Result
-from impl.store.data.revisions import ALL, MAX_EVENTS
+from impl.store.data.revisions import ALL
 from impl.store.redis.clients.interfaces import Connection
 from impl.store.redis.clients.sentinel import INVALIDATE
 from impl.store.redis.command_actions import REVISION, Action, Script, Write
@@ -67,7 +67,7 @@ class Tracker:
         """Queue a message. Too many are replaced by one for all keys."""
         self._unsent.append(invalidation)
         self._unsent_keys += len(invalidation)
-        if self._unsent_keys > MAX_EVENTS:
+        if self._unsent_keys > self._services.limits.unsent_invalidations:
             self.invalidate_all()
         elif not self._is_queued:
             self._await_turn()

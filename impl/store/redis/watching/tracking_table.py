@@ -14,8 +14,6 @@ from impl.store.data.revisions import Event
 
 ENTRY_BYTES, READER_BYTES = 400, 200
 """The memory that a key takes besides its name, and what each of its readers adds."""
-MAX_KEYS = 1_000_000
-"""The default of Redis' ``tracking-table-max-keys``."""
 
 Invalidation: TypeAlias = Sequence[tuple[int, bytes]]
 """The content of one message: keys, each after the revision of its change."""
@@ -36,9 +34,9 @@ class Reader(Protocol):
 class TrackingTable:
     """The readers of each key and of each prefix. Dictionaries serve as ordered sets."""
 
-    def __init__(self, max_bytes: int) -> None:
+    def __init__(self, max_bytes: int, max_keys: int) -> None:
         self._max_bytes = max_bytes
-        self.max_keys = MAX_KEYS
+        self.max_keys = max_keys
         """The limit on the number of keys, which ``limit_keys`` changes; 0 is no limit."""
         self._bytes = 0
         self._by_key: OrderedDict[bytes, dict[Reader, None]] = OrderedDict()

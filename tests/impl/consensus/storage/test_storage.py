@@ -645,9 +645,8 @@ def test_a_snapshot_is_made_durable_in_small_steps(
 ) -> None:
     """A journal write then waits for at most one step."""
     storage, sizes = opened(directory), [0]
-    monkeypatch.setattr("impl.consensus.storage.snapshots._STEP", 10_000)
     monkeypatch.setattr(os, "fsync", lambda file: sizes.append(os.fstat(file).st_size))
-    writer = storage.begin_snapshot()
+    writer = storage.begin_snapshot(sync_bytes=10_000)
     for _ in range(100):
         writer.write(bytes(900))
     assert len(sizes) == 10

@@ -42,8 +42,8 @@ from impl.consensus.transport.wire import (
 )
 from impl.store.config.dev_certificates import make_development_certificates
 from impl.store.data.store import KeyValueStore
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.network.listener import OTHER_FILES, ClientListener, raise_file_limit
-from impl.store.redis.services import ClientLimits
 from impl.store.redis.watching.change_stream import Watchers
 from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.network import NetworkLoop

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, field
 from decimal import Decimal
+from functools import partial
 
 import pytest
 
@@ -19,6 +20,8 @@ from checked_raft import (
     now,
 )
 from checked_raft.testing import Simulation
+from impl.consensus.sessions import Sessions
+from impl.embedding.objects import dataclass_state_machine
 from impl.embedding.objects.dataclass_state_machine import Batch
 from tests.impl.embedding.sample_objects import (
     DoublingShop,
@@ -99,7 +102,7 @@ def test_partitioned_leader_raises_outcome_unknown_and_then_unavailable():
 
 
 def test_call_succeeds_after_the_session_of_an_idle_member_has_expired(monkeypatch):
-    monkeypatch.setattr("impl.consensus.sessions.IDLE_MS", 1000)
+    monkeypatch.setattr(dataclass_state_machine, "Sessions", partial(Sessions, idle_ms=1000))
     with Simulation(Shop) as simulation:
         simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
         simulation.stop(2)

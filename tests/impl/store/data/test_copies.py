@@ -137,8 +137,8 @@ def test_a_copy_costs_little_for_the_databases_that_it_does_not_use():
 
 
 def test_a_refused_flush_of_a_large_database_is_undone(monkeypatch):
-    monkeypatch.setattr(database, "MAX_EVENTS", 2)
-    store = KeyValueStore(StoreLimits(quota=1))
+    monkeypatch.setattr(database, "BACKGROUND_KEYS", 2)
+    store = KeyValueStore(StoreLimits(quota=1, flush_events=2))
     store.apply(*packed([FIRST])[0])
     steps = [("incr", b"a", 1), ("flush_all",), ("incr", b"b", 1), ("set", b"c", bytes(1000))]
     commands = [*map(pack, [("exec", [], steps), ("incr", b"b", 1), ("exec", [], steps[:3])])]

@@ -22,7 +22,7 @@ from hypothesis import strategies as st
 from impl.consensus import background_free, sessions
 from impl.consensus.sessions import EXPIRED
 from impl.machine import Failure, Result, decode_result, encode_result, restore_at_once
-from impl.store.data import cow_map, database, revisions, store
+from impl.store.data import database, revisions, store
 from impl.store.data.cow_map import ShardedMap
 from impl.store.data.glob import matcher, matches
 from impl.store.data.limits import StoreLimits
@@ -44,6 +44,8 @@ from tests.support.redis_commands import (
     real_redis,
 )
 from tests.support.small_limits import SMALL_LIMITS, shrink_store_limits
+
+SHARDS = StoreLimits().shards
 
 pack = msgspec.msgpack.encode
 
@@ -504,8 +506,8 @@ def test_a_transaction_is_one_revision() -> None:
 def test_flushing_many_keys_trims_the_change_history(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(database, "MAX_EVENTS", 5)
-    machine = KeyValueStore()
+    monkeypatch.setattr(database, "BACKGROUND_KEYS", 5)
+    machine = KeyValueStore(StoreLimits(flush_events=5))
     for number in range(9):
         execute(machine, [(b"SET", b"%d" % number, b"v", b"EX", b"9")])
     images = machine.snapshot()
@@ -653,7 +655,8 @@ class ReferenceSessions:
 
     def open(self, now: int) -> int:
         while self.all and (
-            len(self.all) >= SMALL_LIMITS.sessions or now - self.all[0][1] >= sessions.IDLE_MS
+            len(self.all) >= SMALL_LIMITS.sessions
+            or now - self.all[0][1] >= SMALL_LIMITS.session_idle_ms
         ):
             del self.all[0]
         self.opened += 1
@@ -674,7 +677,7 @@ class ReferenceSessions:
             if len(results) == sessions.MAX_OUTSTANDING:
                 return sessions.TOO_MANY
             results[serial] = result
-            while len(self.all) > 1 and self.size() > sessions.MAX_RESULT_BYTES:
+            while len(self.all) > 1 and self.size() > SMALL_LIMITS.session_bytes:
                 del self.all[0]
         return results[serial]
 
@@ -688,9 +691,9 @@ def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPa
     shrink_store_limits(monkeypatch)
     for seed in range(100):
         random, now = Random(seed), 0
-        ours, plain = sessions.Sessions(SMALL_LIMITS.sessions), ReferenceSessions()
+        ours, plain = KeyValueStore().sessions, ReferenceSessions()
         for _ in range(100):
-            now += random.choice([0, 0, 0, 1, sessions.IDLE_MS // 2])
+            now += random.choice([0, 0, 0, 1, SMALL_LIMITS.session_idle_ms // 2])
             if random.random() < 0.2:
                 assert ours.open(now) == plain.open(now)
             client = max(1, plain.opened - random.randint(0, 3))
@@ -751,7 +754,7 @@ def test_glob_patterns_support_classes_and_escapes(
 def test_map_image_is_unaffected_by_later_changes(
     before: list[tuple[int, bool]], after: list[tuple[int, bool, int]]
 ) -> None:
-    found: ShardedMap[int] = ShardedMap()
+    found: ShardedMap[int] = ShardedMap(SHARDS)
     model: dict[bytes, int] = {}
 
     def change(number: int, is_put: bool, value: int) -> None:
@@ -781,7 +784,7 @@ def test_an_image_of_an_abandoned_map_frees_the_shards_it_has_read() -> None:
     class Value:
         """Supports weak references, which an int does not."""
 
-    found: ShardedMap[Value] = ShardedMap()
+    found: ShardedMap[Value] = ShardedMap(SHARDS)
     alive: WeakSet[Value] = WeakSet()
     for number in range(20):
         alive.add(value := Value())
@@ -802,11 +805,11 @@ def test_a_flushed_store_is_freed_incrementally(
     given: list[list[object]] = []
     monkeypatch.setattr(database, "free", given.append)
     machine = KeyValueStore()
-    pairs = [b"%d" % number for number in range(2 * revisions.MAX_EVENTS + 2)]
+    pairs = [b"%d" % number for number in range(2 * database.BACKGROUND_KEYS + 2)]
     machine.apply(1, [pack(["mset", *pairs]), pack(["flush"])])
     assert machine.query(1, ("dbsize",)) == 0
     (things,) = given
-    assert len(things) == cow_map.SHARDS
+    assert len(things) == SHARDS
     left, own = [len(things)], threading.current_thread()
 
     def note(number: int) -> None:
@@ -816,8 +819,8 @@ def test_a_flushed_store_is_freed_incrementally(
     monkeypatch.setattr(time, "sleep", lambda seconds: note(len(things)))
     monkeypatch.setattr(background_free, "_malloc_trim", lambda kept: note(-1))
     background_free._free(things, 2)
-    half = cow_map.SHARDS // 2 + 1
-    assert left == [*range(cow_map.SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]
+    half = SHARDS // 2 + 1
+    assert left == [*range(SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]
 
 
 def test_incrbyfloat_limit_does_not_depend_on_pythons_int_digit_limit() -> None:

@@ -22,8 +22,8 @@ from impl.store.redis import transactions
 from impl.store.redis.clients.registry import ClientRegistry
 from impl.store.redis.command_actions import Admin, Local, Read, Write
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.execution.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
-from impl.store.redis.network.client_memory_limit import UNCOUNTED, ClientMemory
+from impl.store.redis.execution.fair_scheduling import LargeWriteQueue, LoopQueue
+from impl.store.redis.network.client_memory_limit import ClientMemory
 from impl.store.redis.parser import ExactParser, Parser, ProtocolError
 from impl.store.redis.replies import encode
 from impl.store.redis.session import Session
@@ -200,13 +200,13 @@ def test_an_http_request_is_never_executed(request_: bytes, password: str | None
 
 
 def test_the_client_that_uses_the_most_memory_is_closed() -> None:
-    memory, closed = ClientMemory(1_000_000), list[str]()
+    memory, closed = ClientMemory(1_000_000, 1000), list[str]()
 
     def close(name: str) -> Callable[[int], None]:
         return lambda most: closed.append(name)
 
     small, large, other = close("small"), close("large"), close("other")
-    assert memory.note(small, UNCOUNTED) == 0
+    assert memory.note(small, 1000) == 0
     for _ in range(2):
         memory.note(small, 300_000)
         memory.note(large, 600_000)
@@ -219,13 +219,13 @@ def test_the_client_that_uses_the_most_memory_is_closed() -> None:
 
 
 def test_large_writes_are_admitted_in_order_within_a_byte_budget() -> None:
-    queue, begun = LargeWriteQueue(), list[str]()
+    queue, begun = LargeWriteQueue(1000), list[str]()
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
-        queue.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
+        queue.take(cost * 1000 // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
     assert begun == ["a"], "a write that exceeds the budget runs alone"
-    queue.end(3 * MAX_IN_FLIGHT // 2, is_done=True)
+    queue.end(3 * 1000 // 2, is_done=True)
     assert begun == ["a", "b", "c"]
-    queue.end(MAX_IN_FLIGHT // 2, is_done=True)
+    queue.end(1000 // 2, is_done=True)
     assert begun == ["a", "b", "c", "d"]
 
 

@@ -15,7 +15,7 @@ import pytest
 from impl.client.connection import Connection, encode
 from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.store import KeyValueStore
-from impl.store.redis.scripts import entry_preparation
+from impl.store.redis.limits import ClientLimits
 from impl.store.redis.scripts.prepared_batches import PreparedBatch
 from impl.testing.checks.recovery import check_closed_connections
 from impl.testing.simulator import network
@@ -137,16 +137,14 @@ def test_any_pipeline_takes_two_rounds(run_apart):
 
 
 @pytest.mark.slow
-def test_postponed_commands_keep_their_order_and_do_not_starve(run_apart, monkeypatch):
-    monkeypatch.setattr(entry_preparation, "BUDGET_BYTES", 0)
-
+def test_postponed_commands_keep_their_order_and_do_not_starve(run_apart):
     async def scenario(operator, leader, follower, _):
         assert await check_mixed_pipeline(follower, 3) > 10
         greedy, modest = await asyncio.gather(send(leader, 30 * [SCRIPT]), send(leader, [SCRIPT]))
         assert greedy[0] == sorted(set(greedy[0]))
         assert modest[1] < 6
 
-    run_apart(scenario)
+    run_apart(scenario, clients=ClientLimits(prepared_bytes=0))
 
 
 async def timed(node, *words, after_s=0):

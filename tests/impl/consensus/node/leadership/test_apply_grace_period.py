@@ -50,7 +50,9 @@ def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
 
 def test_grace_period_is_proportional_to_the_leaders_own_apply_time() -> None:
     now = [0.0]
-    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: now[0]), heartbeat_s=0.04)
+    waiting = grace.ApplyGracePeriod(
+        SimpleNamespace(now=lambda: now[0]), 0.04, Limits().grace_bytes
+    )
     cluster = ScriptedCluster()
     server = cluster.nodes[cluster.leader].server
     assert waiting.left_s(server, 0) == 0.0
@@ -61,7 +63,7 @@ def test_grace_period_is_proportional_to_the_leaders_own_apply_time() -> None:
 
 
 def test_a_follower_waits_after_a_short_entry_that_was_slow_to_apply() -> None:
-    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: 0.0), heartbeat_s=0.04)
+    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: 0.0), 0.04, Limits().grace_bytes)
     cluster = ScriptedCluster()
     follower = cluster.nodes[min(cluster.nodes.keys() - {cluster.leader})]
     assert waiting.left_s(follower.server, follower.applied_index) == 0

@@ -10,12 +10,11 @@ from types import SimpleNamespace
 import pytest
 
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.snapshots.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
-from impl.consensus.node.snapshots.snapshot_receiver import PAUSE_S, SnapshotFetcher
+from impl.consensus.node.snapshots.compaction import Compaction, CompactionLimits
+from impl.consensus.node.snapshots.snapshot_receiver import SnapshotFetcher
 from impl.consensus.storage.files import StorageError
 from impl.consensus.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
 from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
-from impl.store.data import database
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
 from impl.testing.faults.catalog import reset_links_of
@@ -63,7 +62,7 @@ def longest_log(cluster: ScriptedCluster, writes: int) -> int:
 
 def cluster_with(limits: Limits) -> ScriptedCluster:
     """Start a cluster whose history is short, so that its snapshots are small."""
-    return ScriptedCluster(limits=limits, store=StoreLimits(history_bytes=4 * KB))
+    return ScriptedCluster(limits=limits, store=StoreLimits(history_bytes=4 * KB, flush_events=10))
 
 
 def start_cluster() -> ScriptedCluster:
@@ -89,11 +88,8 @@ def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> N
     assert base_index(new.server.log) == new.applied_index
 
 
-def test_total_snapshot_bytes_are_proportional_to_the_bytes_written(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_total_snapshot_bytes_are_proportional_to_the_bytes_written() -> None:
     """The state keeps growing; after a flush, the log is compacted too."""
-    monkeypatch.setattr(database, "MAX_EVENTS", 10)
     cluster = start_cluster()
     (leader, node), *_ = sorted(cluster.nodes.items(), key=lambda item: not item[1].leads)
     images = set()
@@ -159,7 +155,7 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
         raise StorageError("the disk is full")
 
     node._fetching.receive = refuse
-    cluster.run(PAUSE_S + 1)
+    cluster.run(CompactionLimits().refetch_s + 1)
     assert (len(asked), "full" in node.snapshot_failure) == (2, True)
     node._fetching.receive = receive
     finish, refused = node._fetching.finish, []
@@ -170,10 +166,10 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
         done(False)
 
     node._fetching.finish = find_damage
-    cluster.run(PAUSE_S)
+    cluster.run(CompactionLimits().refetch_s)
     assert refused
     assert "arrived damaged" in node.snapshot_failure
-    cluster.run(PAUSE_S + 1)  # then it is asked for again
+    cluster.run(CompactionLimits().refetch_s + 1)  # then it is asked for again
     assert (node.applied_index, node.snapshot_failure) == (last_index(node.server.log), "")
 
 
@@ -217,7 +213,7 @@ def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str)
     )
     assert compaction.next_event(one, Index(4)) is None
     compaction.on_fetch(S3, FetchSnapshot(reference=b"", offset=0))
-    now[0] += 2 * TRANSFER_IDLE_S
+    now[0] += 2 * compaction.limits.transfer_idle_s
     assert compaction.next_event(one, Index(4)) is None
     if then == "it catches up":
         one = replace(one, role=Leader(next_index=everyone, match_index=everyone))
@@ -284,8 +280,7 @@ def test_a_transfer_that_loses_a_piece_now_and_then_does_not_wait_ever_longer(tm
         receive=receiver.receive,
         finish=lambda file, done: finished.append(file.finish()),
         clock=SimpleNamespace(now=lambda: now),
-        lost_after_s=1.0,
-        max_pieces=1,
+        limits=CompactionLimits(lost_after_s=1.0, pieces=1),
         send=lambda to, wanted: asked.append(wanted),
         install=lambda source, message: None,
     )
@@ -328,8 +323,7 @@ def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_pat
         receive=receiver.receive,
         finish=finish,
         clock=SimpleNamespace(now=lambda: 0.0),
-        lost_after_s=1.0,
-        max_pieces=32,
+        limits=CompactionLimits(lost_after_s=1.0, pieces=32),
         send=lambda to, wanted: asked.append(wanted),
         install=lambda source, message: installed.append(message.snapshot),
     )

@@ -7,14 +7,16 @@ from types import SimpleNamespace
 
 from impl.consensus.node.commit_notices import CommitNotices
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.requests.pacing import FULL_BATCH, Pacer
+from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import Done, NotDone
 from impl.store.redis.execution.batching import Batcher
-from impl.store.redis.execution.fair_scheduling import LARGE
+from impl.store.redis.limits import ClientLimits
 from spec.log import last_index
 from tests.support.scripted_cluster import ScriptedCluster, command
 
 LONG_AGO = float("inf")
+
+LARGE, FULL_BATCH = ClientLimits().large_cost, Limits().full_batch
 
 
 class Client:
@@ -37,7 +39,7 @@ class BatchingLeader:
     def __init__(self):
         self.cluster = ScriptedCluster(limits=Limits())
         self.leader, self.node = next((i, n) for i, n in self.cluster.nodes.items() if n.leads)
-        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock)
+        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock, LARGE)
 
     @property
     def entries(self):
@@ -108,6 +110,7 @@ def test_large_request_flushes_the_batch_immediately():
         lambda commands, answer: requests.append(commands),
         leader.node.write_pacer,
         leader.node.clock,
+        LARGE,
     )
     writes.add(Client(), [b"a"], cost=1, idle_s=0.0)
     assert requests == []
@@ -119,7 +122,10 @@ def test_each_client_gets_its_own_results():
     requests = []
     leader = BatchingLeader()
     writes = Batcher(
-        lambda commands, answer: requests.append(answer), leader.node.write_pacer, leader.node.clock
+        lambda commands, answer: requests.append(answer),
+        leader.node.write_pacer,
+        leader.node.clock,
+        LARGE,
     )
     clients = [Client() for _ in range(FULL_BATCH)]
     for number, client in enumerate(clients):
@@ -137,7 +143,7 @@ def test_each_client_gets_its_own_results():
 
 def test_time_spent_on_replies_counts_as_service_time():
     clock = SimpleNamespace(now=lambda: 0.0)
-    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), 0.010, lambda: None)
+    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), Limits(), lambda: None)
     sent_at = pacer.on_sent()
     clock.now = lambda: 0.002
     pacer.on_answered(sent_at)
@@ -149,7 +155,7 @@ def test_time_spent_on_replies_counts_as_service_time():
 def test_a_commit_waits_for_the_next_entry_although_replying_took_long():
     timers, replication = [], SimpleNamespace(announced=0)
     clock = SimpleNamespace(now=lambda: 0.0, call_later=lambda _, call: timers.append(call))
-    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), 0.010, lambda: None)
+    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), Limits(), lambda: None)
     notices = CommitNotices(clock, pacer, replication, lambda: None)
     notices.on_committed(1)
     notices.on_committed(2)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-from impl.store.redis.execution import fair_scheduling
-from impl.store.redis.execution.fair_scheduling import LARGE
+from impl.store.redis.limits import ClientLimits
 
+ONE_AT_A_TIME = ClientLimits(in_flight_cost=1)
+LARGE = ONE_AT_A_TIME.large_cost
 SETTINGS = {"request_timeout": "1s", "election_timeout_min": "2s", "election_timeout_max": "3s"}
 
 
@@ -33,9 +34,7 @@ def test_a_read_that_awaits_its_leader_and_then_a_tick(run_scenario):
     run_scenario(scenario, **SETTINGS)
 
 
-def test_large_writes_that_wait_for_each_other_without_a_majority(run_scenario, monkeypatch):
-    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1)
-
+def test_large_writes_that_wait_for_each_other_without_a_majority(run_scenario):
     async def scenario(operator, *_):
         leader, *followers = operator.by_role()
         await leader.ask("SET", "k", 1)
@@ -45,15 +44,13 @@ def test_large_writes_that_wait_for_each_other_without_a_majority(run_scenario, 
         assert sorted(reply.split()[0] for reply in replies) == [*3 * ["TRYAGAIN"], "UNKNOWN"]
         assert took_s < 1.2
 
-    run_scenario(scenario, **SETTINGS)
+    run_scenario(scenario, clients=ONE_AT_A_TIME, **SETTINGS)
 
 
-def test_large_writes_may_wait_longer_while_those_before_them_succeed(run_scenario, monkeypatch):
-    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1)
-
+def test_large_writes_may_wait_longer_while_those_before_them_succeed(run_scenario):
     async def scenario(operator, node):
         node.disk.takes_s = 0.2, 0.2
         replies, took_s = await ask_all(node, *8 * [("SET", "k", bytes(LARGE))])
         assert (replies, took_s > 1.3) == (8 * [b"OK"], True)
 
-    run_scenario(scenario, 1, **SETTINGS)
+    run_scenario(scenario, 1, clients=ONE_AT_A_TIME, **SETTINGS)

@@ -13,23 +13,23 @@ from hypothesis import strategies as st
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.deadlines import Deadlines
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import NotDone
 from impl.store.data.batch_header import PREPARED_SINCE
-from impl.store.redis.execution import batching, fair_scheduling, pipeline
-from impl.store.redis.execution.fair_scheduling import LARGE
-from impl.store.redis.network import client_memory_limit, connection
-from impl.store.redis.network.client_memory_limit import UNCOUNTED
+from impl.store.redis.limits import ClientLimits
+from impl.store.redis.network import connection
 from impl.store.redis.network.connection import ClientConnection
 from impl.store.redis.network.listener import ClientListener
-from impl.store.redis.services import ClientLimits
 from impl.store.redis.watching.change_stream import Watchers
 from impl.testing.observation.replicas import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 
 ABOUT = {"Server": {"node": 1}}
 NO_QUORUM = NotDone("no quorum: reached 1 of 3")
+
+LARGE, UNCOUNTED = ClientLimits().large_cost, ClientLimits().uncounted_bytes
 
 
 class Node:
@@ -41,7 +41,7 @@ class Node:
         self.time = ClusterClock(self.clock, 1, lambda *_: False)
         self.deadlines = Deadlines(self.clock.now, 5)
         self.queued_bytes = 0
-        self.read_pacer = self.write_pacer = Pacer(self.clock, None, 0.01, lambda: None)
+        self.read_pacer = self.write_pacer = Pacer(self.clock, None, Limits(), lambda: None)
         self.has_leader = True
         self.refusal = None
         self.is_log_late = False
@@ -366,18 +366,14 @@ def accounting_state(listener):
     return [state_of(part) for part in (*parts, *waiting)]
 
 
-def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
+def test_reaching_a_limit_never_stalls_clients_permanently():
     """All limits are hit constantly, while some clients are rejected and others disconnect."""
-    for module in (pipeline, batching):
-        monkeypatch.setattr(module, "LARGE", 300)
-    for module in (connection, client_memory_limit):
-        monkeypatch.setattr(module, "UNCOUNTED", 100)
-    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1000)
     random = Random(1)
 
     async def scenario():
         node = Node()
         limits = {"waiting_bytes": 500, "waiting_commands": 3, "commands_at_once": 3}
+        limits |= {"large_cost": 300, "uncounted_bytes": 100, "in_flight_cost": 1000}
         listener, clients = listener_of(node, **limits), []
         initial = accounting_state(listener)
         for _ in range(300):

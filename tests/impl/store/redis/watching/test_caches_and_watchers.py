@@ -9,7 +9,7 @@ import pytest
 
 from impl.client.connection import encode
 from impl.store.data import revisions
-from impl.store.redis.scripts import entry_preparation
+from impl.store.redis.limits import ClientLimits
 from tests.impl.consensus.clock.test_clock_faults import pipeline
 
 
@@ -260,11 +260,7 @@ def test_long_replies_between_writes_reach_the_client_of_a_follower(run_scenario
     run_scenario(scenario)
 
 
-def test_a_cache_at_a_follower_goes_on_after_the_leader_postpones_its_script(
-    run_scenario, monkeypatch
-) -> None:
-    monkeypatch.setattr(entry_preparation, "BUDGET_BYTES", 0)  # one script in each entry
-
+def test_a_cache_at_a_follower_goes_on_after_the_leader_postpones_its_script(run_scenario) -> None:
     async def scenario(operator, *_):
         follower = operator.by_role()[1]
         caches = [await Peer().open(follower, "CLIENT TRACKING ON") for _ in range(3)]
@@ -276,4 +272,4 @@ def test_a_cache_at_a_follower_goes_on_after_the_leader_postpones_its_script(
         counts = [reply for own in replies for reply in own if isinstance(reply, int)]
         assert sorted(counts) == [*range(1, 121)]
 
-    run_scenario(scenario)
+    run_scenario(scenario, clients=ClientLimits(prepared_bytes=0))  # one script in each entry

@@ -1,0 +1,154 @@
+"""Limits that are so small that a few dozen requests reach them, drawn for each example."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from random import Random
+from typing import Any
+
+from impl.client import MAX_OUTSTANDING
+from impl.store.server.limits import ServerLimits
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExampleLimits(ServerLimits):
+    """The limits of a server, of ``impl.client``, and of the simulated network."""
+
+    outstanding_writes: int = MAX_OUTSTANDING
+    lock_place_s: float = 1.5
+    window_bytes: int = 1 << 16
+
+
+FIXED = {
+    "store.shards": 2,  # the few keys must share shards, as many keys do
+    "node.compaction.refetch_s": 0.5,  # with the usual times, the clients would have finished
+    "clock_check_s": 0.7,
+}
+ALWAYS: dict[str, list[float]] = {
+    "node.compaction.entries": [60, 20, 6],
+    "node.compaction.trailing_entries": [10, 3, 0],
+    "node.compaction.piece_bytes": [100_000, 400, 100],
+    "node.compaction.slice_s": [0.002, 0, 0, 0],  # virtual time stands still within a slice
+    "node.compaction.turn_s": [0, 0.003, 0.02, 0.1],
+    "node.unchecked_bytes": [0],  # as much less as the quota is
+    "wal_bytes": [128 << 10, 32 << 10],
+}
+"""Every example draws these, by their path in ``ExampleLimits``. A default comes first."""
+SOMETIMES: dict[str, list[float]] = {
+    "node.open_entries": [1, 2],
+    "node.batching_s": [0.001],
+    "node.unacknowledged_bytes": [1, 300],
+    "node.message_bytes": [1, 200],
+    "node.batch_commands": [1, 3],
+    "node.batch_bytes": [100],
+    "node.answer_bytes": [0, 8],
+    "node.max_applied_per_turn": [1, 3],
+    "node.queued_bytes": [100],
+    "node.grace_bytes": [1],
+    "node.full_batch": [2],
+    "node.large_batch_bytes": [500],
+    "node.compaction.bytes": [1500],
+    "node.compaction.trailing_bytes": [200],
+    "node.compaction.max_bytes": [4000],
+    "node.compaction.pieces": [1, 3],
+    "node.compaction.pause_s": [0.3],
+    "node.compaction.lost_after_s": [0.02, 0.1],
+    "node.compaction.transfer_idle_s": [0.02, 0.3],
+    "peers.queued_bytes": [20_000],
+    "peers.connections": [16],
+    "peers.idle_s": [5],
+    "clients.waiting_commands": [2],
+    "clients.waiting_bytes": [200],
+    "clients.commands_at_once": [1, 3],
+    "clients.large_cost": [300],
+    "clients.in_flight_cost": [100, 1000],
+    "clients.read_slice_bytes": [100],
+    "clients.write_slice_bytes": [20],
+    "clients.prepared_s": [0.002],
+    "clients.tracked_keys": [2],
+    "clients.predicted_bytes": [1000],
+    "store.quota": [2000],
+    "store.history_bytes": [500, 5000],
+    "store.chunk_bytes": [1, 200],
+    "store.sessions": [1, 1, 3],
+    "store.expired_per_batch": [1],
+    "store.sorted_per_step": [1],
+    "store.quiet_prefixes": [1],
+    "outstanding_writes": [2],
+    "backup_piece_bytes": [1000],
+    "snapshot_sync_bytes": [1000],
+    "window_bytes": [100],  # so that writers have to pause
+}
+"""Each of these keeps its usual value in half of the examples, since one limit can hide another."""
+SELDOM: dict[str, list[float]] = {
+    "node.unapplied_bytes": [100],
+    "node.unapplied_entries": [1],
+    "clients.value": [1000],
+    "clients.uncounted_bytes": [100],
+    "clients.script_changes": [1],
+    "clients.prepared_bytes": [100],
+    "clients.script_s": [0.3],
+    "clients.unsent_invalidations": [1],
+    "store.session_idle_ms": [300],
+    "store.session_bytes": [300],
+    "store.flush_events": [1],  # so that a flush drops the whole database
+}
+"""These hide more, so that only a quarter of the examples has each."""
+FORMER_NAMES = {
+    "client.MAX_OUTSTANDING": "outstanding_writes",
+    "snapshot_download.PIECE_BYTES": "backup_piece_bytes",
+    "apply_grace_period.LARGE": "node.grace_bytes",
+    "pacing.FULL_BATCH": "node.full_batch",
+    "writes.LARGE_BATCH": "node.large_batch_bytes",
+    "compaction.TRANSFER_IDLE_S": "node.compaction.transfer_idle_s",
+    "snapshots._STEP": "snapshot_sync_bytes",
+    "database.SORT_SLICE_KEYS": "store.sorted_per_step",
+    "revisions.MAX_QUIET": "store.quiet_prefixes",
+    "batching.LARGE": "clients.large_cost",
+    "pipeline.LARGE": "clients.large_cost",
+    "fair_scheduling.MAX_IN_FLIGHT": "clients.in_flight_cost",
+    "pipeline_batches.MAX_IN_FLIGHT": "clients.in_flight_cost",
+    "connection.SLICE_BYTES": "clients.read_slice_bytes",
+    "connection.WRITE_SLICE_BYTES": "clients.write_slice_bytes",
+    "entry_preparation.BUDGET_S": "clients.prepared_s",
+    "tracking_table.MAX_KEYS": "clients.tracked_keys",
+    "prediction.UNSENT_BYTES": "clients.predicted_bytes",
+    "network.WINDOW": "window_bytes",
+    "preparation.MAX_UNAPPLIED_BYTES": "node.unapplied_bytes",
+    "preparation.MAX_UNAPPLIED_ENTRIES": "node.unapplied_entries",
+    "sessions.IDLE_MS": "store.session_idle_ms",
+    "sessions.MAX_RESULT_BYTES": "store.session_bytes",
+    "database.MAX_EVENTS": "store.flush_events",
+    "connection.UNCOUNTED": "clients.uncounted_bytes",
+    "calls.MAX_CHANGES": "clients.script_changes",
+    "entry_preparation.BUDGET_BYTES": "clients.prepared_bytes",
+    "runner.MAX_ELAPSED_S": "clients.script_s",
+    "tracker.MAX_EVENTS": "clients.unsent_invalidations",
+}
+"""The printed tests of release 0.7 and earlier name constants, whose full names end like this."""
+
+
+def draw(random: Random) -> dict[str, float]:
+    """Return values for some limits, by path."""
+    return {
+        path: random.choice(values)
+        for limits, chance in ((ALWAYS, 1), (SOMETIMES, 0.5), (SELDOM, 0.25))
+        for path, values in limits.items()
+        if random.random() < chance
+    }
+
+
+def limits_with(drawn: Mapping[str, float]) -> ExampleLimits:
+    """Return the limits with these values."""
+    limits, defaults = ExampleLimits(), {path: values[0] for path, values in ALWAYS.items()}
+    for path, value in {**FIXED, **defaults, **drawn}.items():
+        ending = ".".join(path.split(".")[-2:])
+        limits = _with_value(limits, FORMER_NAMES.get(ending, path), value)
+    return limits
+
+
+def _with_value(limits: Any, path: str, value: float) -> Any:
+    name, _, rest = path.partition(".")
+    changed = _with_value(getattr(limits, name), rest, value) if rest else value
+    return replace(limits, **{name: changed})
