@@ -58,8 +58,9 @@ class _Failures:
         if was_sent:
             self.uncertainty = f"{address}: {cause}"
 
-    def add_error_reply(self, address: str, text: str) -> None:
+    def add_error_reply(self, address: str, reply: str) -> None:
         """Note an error reply, or raise it if another attempt cannot help."""
+        text = cause_of(reply)
         code, _, rest = text.partition(" ")
         if code == "SESSIONEXPIRED" and self._is_write and self.uncertainty:
             raise OutcomeUnknown(text) from None
@@ -68,7 +69,7 @@ class _Failures:
             self.causes.pop(rest, None)
             self.refusals.pop(rest, None)
             self.causes[address] = "it is not the leader"
-        elif code in NOT_DONE:
+        elif reply.partition(" ")[0] in NOT_DONE:  # TRYAGAIN may have any cause
             self.refusals[address] = text
         elif code == "UNKNOWN":
             self.refusals[address] = self.uncertainty = text
@@ -163,7 +164,7 @@ class Failover:
                 text = cause_of(str(error))
                 if connection is None:  # the greeting was refused
                     raise CommandFailed(text) from None
-                failures.add_error_reply(connection.address, text)
+                failures.add_error_reply(connection.address, str(error))
                 self._leave(connection, avoid=text.startswith("DISKFULL"))  # any node can forward
             if failures.uncertainty and not is_repeatable:
                 break

@@ -167,3 +167,18 @@ def test_reported_outcomes_match_what_the_nodes_applied(
         finally:
             loop.close()
     assert outcomes == {"done", "Unavailable", "OutcomeUnknown"}
+
+
+@pytest.mark.parametrize("cause", ["NOLEADER", "SHUTDOWN", "BUSY", "OFALATERVERSION"])
+def test_a_write_is_retried_after_tryagain_whatever_its_cause(monkeypatch, cause) -> None:
+    async def scenario() -> object:
+        async with Client(["a:1", "b:1"]) as client:
+            await client.set("begun", 1)
+            nodes.faults = ["does it and dies", "refuses"]
+            return await increment(client)
+
+    nodes = Nodes([], "none")
+    monkeypatch.setitem(FAULTS, "refuses", f"-TRYAGAIN {cause} for a reason\r\n".encode())
+    monkeypatch.setattr(client_side.Connection, "open", nodes.open)
+    with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
+        assert (runner.run(scenario()), nodes.count(), nodes.faults) == (1, b"1", [])
