@@ -22,8 +22,8 @@ ROUND_TRIPS, FSYNCS = 5, 3
 """A client connects and asks, a follower forwards, and the leader replicates after another entry.
 """
 BATCHING_S = 0.011
-PAUSES_S = 0.1, 0.3, 0.6, 1, 2, 4, 8, 12
-"""The pauses between attempts, while hung connections and other remains of faults time out."""
+PAUSES_S = 0, 0.1, 0.3, 0.6, 1, 2, 4, 8, 12
+"""The pause before each attempt, while hung connections and other remains of faults time out."""
 FAILURES = {*NOT_DONE, "UNKNOWN", "OOM"}
 WRITE, READ = (b"SET", b"probe", b"1"), (b"GET", b"probe")
 
@@ -56,13 +56,11 @@ async def probe(node: ServerNode, commands: Sequence[Words], within_s: float) ->
 
 async def check_prompt(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
     """Check that a healed cluster becomes prompt: for one client, and for one at every node."""
-    problem = await _first_problem(nodes, limit_s(loop))
     for pause_s in PAUSES_S:
-        if not problem:
-            return
         await asyncio.sleep(pause_s)
-        problem = await _first_problem(nodes, limit_s(loop))
-    assert not problem, f"a healthy cluster is not prompt: {problem}"
+        if not (problem := await _first_problem(nodes, limit_s(loop))):
+            return
+    raise AssertionError(f"a healthy cluster is not prompt: {problem}")
 
 
 async def _first_problem(nodes: Sequence[ServerNode], within_s: float) -> str:

@@ -42,9 +42,6 @@ def cases(
     Two parameters never get the same value. A relation takes a server, preceded by as many of the
     previous arguments as it has further parameters.
     """
-    if Log not in kinds:
-        yield from choices(kinds, servers, history)
-        return
     for chosen in choices(kinds, servers, history):
         yield tuple(v.log if kind is Log else v for kind, v in zip(kinds, chosen, strict=True))
 

@@ -13,10 +13,10 @@ from impl.testing.simulator import small_limits
 from impl.testing.workloads.traffic import LOCKS, draw_clients
 
 SHORT_ENDINGS = {
-    "stale leader": 0.5,
-    "snapshot without a write": 0.5,
-    "follower fails": 0.35,
-    "leader fails": 0.5,
+    "stale leader": 0.7,
+    "snapshot without a write": 0.8,
+    "follower fails": 0.25,
+    "leader fails": 0.6,
 }
 """Scenarios of ``scenarios.endings``, with the share of the examples that have each."""
 LONG_ENDINGS = (
@@ -49,7 +49,7 @@ class Setup:
         clients = draw_clients(random)
         if "store.quota" in limits and "large values" not in clients:
             clients.append("large values")  # small ones would never reach it
-        shares = SHORT_ENDINGS | {random.choice(LONG_ENDINGS): 0.8, BLACKOUT: 0.6}
+        shares = SHORT_ENDINGS | {random.choice(LONG_ENDINGS): 0.9, BLACKOUT: 0.7}
         endings = [name for name in shares if random.random() < shares[name]]
         setup = cls(deployment, limits, clients, endings)
         return setup.keeping_all_keys() if LOCKS in clients else setup

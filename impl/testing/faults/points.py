@@ -13,10 +13,10 @@ import math
 import re
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 from random import Random
-from typing import NamedTuple
 
 from impl.consensus.transport.wire import PeerMessage
 from impl.testing.observation.situations import Situation
@@ -41,7 +41,8 @@ NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
 """The parts in which the names of two files of one kind differ."""
 
 
-class Point(NamedTuple):
+@dataclass(slots=True)
+class Point:
     """A node is about to do a job or file operation, has sent or got a message, or took a step."""
 
     place: Place

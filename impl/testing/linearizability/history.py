@@ -167,7 +167,8 @@ class History:
         assert following.revision >= version.revision, "the store's revision goes back"
         change = _change_between(version, following)
         if change and self._at + 1 not in self._versions.restored:
-            writers = [each for each in active if each not in due and _may_cause(each, change)]
+            spent = frozenset.intersection(*(each.final for each in assignments)) | due
+            writers = [each for each in active if each not in spent and _may_cause(each, change)]
             causes = [each for each in writers if self._causes(each, change, outcomes(each))]
             explained = {
                 self._with_write(each, cause)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import asdict, dataclass, field
 from enum import Enum, auto
+from functools import cached_property
 from hashlib import sha1
 from math import inf
 from typing import Literal
@@ -37,7 +38,7 @@ TRANSACTION_ENDINGS: dict[str, list[Words]] = {
 """The last commands of a transaction. Only with the first does it run."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Request:
     """Commands that take effect at one instant: one alone, a transaction, or a script."""
 
@@ -55,13 +56,13 @@ class Request:
         """Return the request for one command."""
         return cls((words,))
 
-    @property
+    @cached_property
     def keys(self) -> list[bytes]:
         """The keys that its commands name."""
         known = ((COMMANDS.get(name_of(words)), words) for words in self.commands)
         return [key for command, words in known if command for key in command.keys_in([*words])]
 
-    @property
+    @cached_property
     def writes(self) -> bool:
         """Whether one of its commands may change data."""
         names = map(name_of, self.commands)

@@ -14,7 +14,7 @@ from impl.testing.checks import fault_reports, promptness, recovery
 from impl.testing.checks.cluster_time import CLOCK_FAULTS
 from impl.testing.example.setup import BLACKOUT, LONG_ENDINGS
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.faults.catalog import CLOCK_OFFSETS_MS, cut_power
+from impl.testing.faults.catalog import cut_power
 from impl.testing.faults.injection import ELECTION_S
 from impl.testing.procedures import members, mistakes, wrong_commands
 from impl.testing.scenarios import availability, corruption, intruders
@@ -25,6 +25,8 @@ from impl.testing.workloads.traffic import SILENCE_S
 
 OUTAGE_S = 10, 30
 """Long enough for an unbounded backoff to grow to seconds. A fixed time could just match one."""
+OFFSETS_MS = 3000, 3_600_000, 3_600_000, -3_600_000
+"""Mostly ahead: beside other faults, the store does not promise that keys expire on time."""
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
 
@@ -69,7 +71,7 @@ async def _run(system: System, ending: str, random: Random) -> None:
     node = system.node(selector)
     match ending:
         case "stale leader":
-            await intruders.overwrite_committed_entry(system, node)
+            await intruders.overwrite_committed_entry(system, system.operator.by_role()[-1])
         case "snapshot without a write":
             await members.compact(system, system.operator.by_role()[1])
             await asyncio.sleep(SILENCE_S)
@@ -118,13 +120,13 @@ async def _cut_all_power(system: System, random: Random) -> None:
         return
     first = random.choice([node for node in voters if node in injector.wrong_clocks] or voters)
     if len(voters) >= 3:
-        first.clock_offset_ms = random.choice(CLOCK_OFFSETS_MS)
+        first.clock_offset_ms = random.choice(OFFSETS_MS)
         injector.record("clock_jump", first)
     system.note(f"{first} starts first, with a wall clock ahead by {first.clock_offset_ms} ms")
     unanswered = {(str(first), str(node)) for node in voters if node is not first}
-    with injector.nemesis.partition(unanswered if random.random() < 0.3 else set()):
+    with injector.nemesis.partition(unanswered if random.random() < 0.5 else set()):
         first.start()
-        await asyncio.sleep(random.choice([0, 0.25, random.uniform(*OUTAGE_S)]))
+        await asyncio.sleep(random.choice([0, 0.25, *2 * [random.uniform(*OUTAGE_S)]]))
     for node in system.operator.nodes:
         node.start()
     await recovery.check_reconnected(system.loop, voters)

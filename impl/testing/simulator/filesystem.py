@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from stat import S_ISDIR
 from typing import Any
+from unittest.mock import patch
 from weakref import finalize
 
 import apsw
@@ -98,8 +99,7 @@ class Disks(apsw.VFS):
         self._patch(Path, "unlink", watched_unlink)
 
     def _patch(self, owner: object, name: str, replacement: object) -> None:
-        self._cleanup.callback(setattr, owner, name, getattr(owner, name))
-        setattr(owner, name, replacement)
+        self._cleanup.enter_context(patch.object(owner, name, replacement, create=True))
 
     def imitate_macos(self, *, has_full_fsync: bool) -> None:
         """Offer ``F_FULLFSYNC``. If the file system has it, ``fsync`` makes nothing durable."""
@@ -113,8 +113,7 @@ class Disks(apsw.VFS):
             self._fsync(descriptor)
             return 0
 
-        vars(fcntl)["F_FULLFSYNC"] = F_FULLFSYNC
-        self._cleanup.callback(delattr, fcntl, "F_FULLFSYNC")
+        self._patch(fcntl, "F_FULLFSYNC", F_FULLFSYNC)
         self._patch(fcntl, "fcntl", control)
         if has_full_fsync:
             self._patch(os, "fsync", lambda _: None)
