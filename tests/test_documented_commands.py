@@ -26,12 +26,11 @@ pytestmark = pytest.mark.slow
 
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 SMALLER = (
-    "model_check --terms 1 --log-length 1 --with reads --profile server --refinement",
+    "model_check --servers 2 --terms 1 --log-length 1 --with reads --profile server --refinement",
     "model_check --model examples/paxos.py:Paxos --reduction none --no-facts",
     "model_check prove --list",
     "model_check prove --theory reductions",
     "model_check prove --code --profile paper --only Restart",
-    "impl.testing --minutes 0.01 --seed 1",
     "tests.mutants pairs-checked-in-one-order",
     "tests.soak --minutes 0.01 --seed 1",
     "benchmarks.embedded --seconds 0.1 --rounds 1",

@@ -87,7 +87,8 @@ def climbs_every_rung(name):
 
 
 def takes_minutes(name):
-    return climbs_every_rung(name) or "rung" in VARIANTS[name]
+    """The harm of ``count_old_terms`` needs a late rung. CI finds it as that of the mutant B31."""
+    return climbs_every_rung(name) or "rung" in VARIANTS[name] or name == "count_old_terms"
 
 
 @pytest.mark.parametrize("name", VARIANTS)
@@ -117,6 +118,7 @@ def test_a_variant_that_breaks_an_extension_is_refuted_by_a_required_rung(name, 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_membership_bug_of_2015_is_refuted_by_a_required_rung():
     rungs = [r for r in ladder() if r.need is Need.REQUIRED and "single-server" in r.flags]
     assert Climb(rules=load(find("B51"))).run(rungs).result == "unsafe"

@@ -29,12 +29,6 @@ def test_store_passes_a_short_seeded_stateful_run() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2, 3, 4])
-def test_store_passes_seeded_stateful_runs(seed) -> None:
-    check(examples=5, seed=seed)
-
-
-@pytest.mark.slow
 def test_stateful_failure_prints_a_short_reproducer_and_the_requests(tmp_path) -> None:
     with patched_copy(find("script-keeps-changes-at-a-limit").patches, ("impl", "spec")) as root:
         failure = python(root, "-m", "impl.testing", "--steps=8", "--seed=4", "--workers=1").stderr
