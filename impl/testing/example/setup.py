@@ -25,7 +25,7 @@ LONG_ENDINGS = (
     *("fault is reported", "file is lost", "wrong commands"),
     *3 * ("disk lost beside a stuck addition",),
 )
-"""Most examples have one of these."""
+"""An example has two of these on average."""
 BLACKOUT = "blackout"
 
 
@@ -49,7 +49,8 @@ class Setup:
         clients = draw_clients(random)
         if "store.quota" in limits and "large values" not in clients:
             clients.append("large values")  # small ones would never reach it
-        shares = SHORT_ENDINGS | {random.choice(LONG_ENDINGS): 0.9, BLACKOUT: 0.7}
+        long = {name: 2 * LONG_ENDINGS.count(name) / len(LONG_ENDINGS) for name in LONG_ENDINGS}
+        shares = SHORT_ENDINGS | long | {BLACKOUT: 0.7}
         endings = [name for name in shares if random.random() < shares[name]]
         setup = cls(deployment, limits, clients, endings)
         return setup.keeping_all_keys() if LOCKS in clients else setup

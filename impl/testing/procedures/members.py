@@ -127,10 +127,10 @@ async def lose_disk_beside_stuck_node(system: System, selector: NodeSelector) ->
 
 
 async def lose_disk_beside_dead_follower(system: System, selector: NodeSelector) -> None:
-    """Wipe a node just after a follower has crashed. Among three, the repair must wait for that."""
-    node, injector = system.node(selector), system.injector
+    """Wipe a node just after a follower has failed. Among three, the repair must wait for that."""
+    node, injector, details = system.node(selector), system.injector, system.details(selector)
     for follower in [each for each in system.voters() if each is not node and not each.leads][:1]:
-        system.start(injector.inject("crash", follower, 1, system.details(selector)))
+        system.start(injector.inject(details.choice(["crash", "pause"]), follower, 1, details))
     await asyncio.sleep(2 * ONSET_S)
     await lose_disk(system, selector, 0)
 
