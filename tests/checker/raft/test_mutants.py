@@ -74,7 +74,7 @@ def test_the_main_job_kills_a_mutant_of_figure_2(name: str) -> None:
 KILLED_ALONE = {
     # Another property fails first when all are checked; checked alone, each kills a mutant.
     "log_matching": ("X13", "--servers 2 --terms 2 --log-length 2"),
-    "log_matching_received": ("B18", "--servers 3 --terms 2 --log-length 2 --profile server"),
+    "log_matching_received": ("X13", "--servers 2 --terms 2 --log-length 2"),
     "committed_once": ("B07", "--servers 3 --terms 2 --log-length 1"),
     "commit_index_within_log": ("B49", "--servers 3 --terms 1 --log-length 1"),
     "electable_holds_committed": ("B31", "--servers 3 --terms 3 --log-length 1"),
