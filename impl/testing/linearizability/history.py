@@ -14,6 +14,7 @@ Two operations may explain the same change, so the search keeps every assignment
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Set
 from dataclasses import replace
@@ -23,7 +24,14 @@ from math import ceil
 from typing import NamedTuple
 
 from impl.store.data.revisions import Event, Position
-from impl.testing.linearizability.reference import Change, Outcome, Place, Reference, Version
+from impl.testing.linearizability.reference import (
+    Change,
+    Outcome,
+    Place,
+    Reference,
+    Version,
+    size_of,
+)
 from impl.testing.linearizability.requests import (
     Error,
     Operation,
@@ -40,10 +48,9 @@ from impl.testing.simulator.small_limits import ExampleLimits
 
 TOLERANCE_MS = 300
 """By how much the cluster's time may differ from true time."""
-NOT_LINEARIZABLE = "not linearizable"
 DAY_MS = 86_400_000
-CONTEXT = 20
-"""A failure shows so many operations at most."""
+CONTEXT, SUSPECTS = 20, 5
+"""A failure shows so many operations at most, and so many are tried alone."""
 
 
 class Assignment(NamedTuple):
@@ -71,6 +78,8 @@ class History:
         self.time_may_lag = False
         """Whether wrong clocks may have let keys live longer than their time to live."""
         self.tolerance_ms = TOLERANCE_MS
+        self.suspect_runs: list[list[Operation]] = []
+        """After a failure: writes that give the store its keys of that time, and one request."""
         self._versions, self._reference = Versions(log), Reference(limits)
         self._named_since: dict[bytes, int] = {}
         """The clients' keys. Others, such as those of a subclass, may change in any way."""
@@ -159,7 +168,7 @@ class History:
         if not any(due <= each.done for each in assignments):
             unexplained = min((due - each.done for each in assignments), key=len)
             wrong = next(operation for operation in active if operation in unexplained)
-            self._fail(f"no version explains the reply of\n{wrong}")
+            self._fail(f"no version explains the reply of\n{wrong}", [wrong])
         assignments = {each.without(due) for each in assignments if due <= each.done}
         for operation in due:
             del self._open[operation]
@@ -275,7 +284,7 @@ class History:
                 if version.live(place) and not version.live(place, following.time_ms):
                     self.timeline.reach(Situation.KEY_EXPIRED)
 
-    def _fail(self, problem: str, suspects: Collection[Operation] = ()) -> None:
+    def _fail(self, problem: str, suspects: Collection[Operation]) -> None:
         version = self._versions[self._at]
         open_ones = [each for each in self._open if each.first <= self._at]
         # Requests with an unknown outcome stay open for ever, so only the latest are shown.
@@ -283,10 +292,22 @@ class History:
             open_ones, key=lambda op: (op in suspects, op.status is not Status.UNKNOWN)
         )
         recent = sorted(overlapping[-CONTEXT:], key=lambda each: each.sent_s)
+        writes = [*_writes_of(version, self._named_since)]
+        self.suspect_runs = [[*writes, op] for op in overlapping[::-1][:SUSPECTS] if op in suspects]
         state = _describe({at: version.live(at) for at in version.records})
         lines = [f"At index {version.index} the store has {state}.", "The requests that were open:"]
         lines += map(str, recent)
-        raise AssertionError("\n".join([f"{NOT_LINEARIZABLE}: {problem}", *lines]))
+        raise AssertionError("\n".join([f"not linearizable: {problem}", *lines]))
+
+
+def _writes_of(version: Version, own: Collection[bytes]) -> Iterator[Operation]:
+    """Yield writes that give an empty store these keys; the largest, last, may exceed a quota."""
+    for (database, key), record in sorted(version.records.items(), key=lambda each: size_of(*each)):
+        if version.live((database, key)) and re.fullmatch(rb"[\0!-~]+", key + record.value):
+            expiry = (b"EX", b"100") if record.expires_at else ()
+            name = key if key in own else key.swapcase()  # others write it outside the history
+            request = Request.of(b"SET", name, record.value, *expiry)
+            yield Operation(request, "", 0, 0, databases=frozenset({database}))
 
 
 def _merged(assignments: Set[Assignment]) -> set[Assignment]:

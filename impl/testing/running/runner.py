@@ -64,8 +64,8 @@ class StateMachine(RecordingMachine):
         """
         return {}
 
-    def _steps_in_full(self) -> Sequence[Call]:
-        """Return steps that spell out what was done in the background, if they may fail too."""
+    def _guesses(self) -> Sequence[Sequence[Call]]:
+        """Return short runs of other steps that may fail as this example has."""
         return ()
 
     def situations_reached(self) -> Collection[str]:
@@ -181,7 +181,7 @@ def _shrunk(
         return failure, calls
     own = instance if isinstance(instance, StateMachine) else None
     shrinker = Shrinker(machine, calls, failure, own.start_in_full() if own else {})
-    smallest, fewest = shrinker.shrink(own._steps_in_full() if own else ())
+    smallest, fewest = shrinker.shrink(own._guesses() if own else ())
     if smallest is None:
         failure.add_note("This example was not shrunk, because its steps do not fail again.")
         return failure, calls

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -18,7 +18,6 @@ Choice = tuple[str, object]
 
 SHRINK_S = 60.0
 """After so much CPU time the shortest failure so far is reported."""
-READABLE_STEPS = 8
 
 
 class Shrinker:
@@ -36,15 +35,13 @@ class Shrinker:
         self._choices: Sequence[Choice] = [(n, item) for n in in_full for item in in_full[n]]
         self._failures: dict[tuple[object, ...], Exception | None] = {}
 
-    def shrink(self, spelled_out: Sequence[Call]) -> tuple[Exception | None, list[Call]]:
+    def shrink(self, guesses: Iterable[Sequence[Call]]) -> tuple[Exception | None, list[Call]]:
         """Return a like failure, unless the example does not fail again, and the calls for it.
 
-        A few of the steps that are ``spelled_out`` replace all others, if they fail too.
+        The first of the ``guesses`` that fails too replaces the example's steps.
         """
         if self._fails_with(self._steps):
-            if spelled_out and self._fails_with(spelled_out):
-                fewest = minimize(narrow(spelled_out, self._fails_with), self._fails_with)
-                self._steps = fewest if len(fewest) <= READABLE_STEPS else self._steps
+            self._steps = next(filter(self._fails_with, guesses), self._steps)
             self._steps = narrow(self._steps, self._fails_with)
             for name in self._in_full:  # each that can go makes all further runs quicker
                 if self._fails_under(rest := [each for each in self._choices if each[0] != name]):
