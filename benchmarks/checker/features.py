@@ -93,7 +93,7 @@ def measure(arguments: str) -> Run:
 
 def size_row(arguments: str, run: Run) -> str:
     figures = (run[name] for name in ("states", "transitions", "depth", "cpu_seconds", "mebibytes"))
-    cells = ("-" if figure is None else f"{figure:,}" for figure in figures)
+    cells = (f"{figure:,}" for figure in figures)
     return f"| `{arguments}` | {' | '.join(cells)} | exhausted |"
 
 
