@@ -82,7 +82,7 @@ async def check_reported(
     Raises ``AssertionError`` if it is not reported in time, or still is long after it has healed.
     """
     report, loop = REPORTS[name], operator.loop
-    await _poll(lambda: _reported(operator.nodes), REPORT_S)  # a lasting problem is logged only once
+    await _poll(lambda: _reported(operator.nodes), REPORT_S)  # a lasting problem is logged once
     began, begin = loop.time(), stale_copy if name == "stale_copy" else FAULTS[name].begin
     victim.reason = None
     writing = asyncio.create_task(_keep_writing(operator.nodes))
