@@ -23,7 +23,7 @@ from typing import Self, TypeVar, cast
 
 import hiredis
 
-from impl.client.connection import Connection, Word, encode, split_address
+from impl.client.connection import Connection, Word, split_address
 from impl.client.failover import FIRST_PAUSE_S, LONGEST_PAUSE_S, Failover, now
 from impl.client.leases import ClientLeases
 from impl.errors import ClientError, CommandFailed, Unavailable
@@ -31,7 +31,7 @@ from impl.locks import LeaseStore, Locks
 from impl.serial_numbers import SerialNumbers
 
 T = TypeVar("T")
-_Request = Callable[[tuple[Word, ...]], tuple[bytes, int]]
+_Request = Callable[[tuple[Word, ...]], list[tuple[Word, ...]]]
 
 MAX_OUTSTANDING = 512
 """The most concurrent writes of one client; a session retains more results than this."""
@@ -195,7 +195,7 @@ class Client(Locks):
 
     async def write(self, *words: Word) -> object:
         """Send a write command, and return its reply. Retries do not execute it twice."""
-        return await self._once(lambda call: (encode([*call, *words]), 1))
+        return await self._once(lambda call: [(*call, *words)])
 
     async def transact(self, change: Callable[[Transaction], Awaitable[T]]) -> T:
         """Run ``change`` as an optimistic transaction, and return its result.
@@ -254,7 +254,8 @@ class Client(Locks):
     async def _once(self, request: _Request) -> object:
         """Execute a write exactly once, by retrying it under one session and serial number.
 
-        ``request`` encodes the write, given the ``SESSION CALL`` prefix.
+        ``request`` returns its commands, given the ``SESSION CALL`` prefix. They are sent in one
+        buffer, so that other tasks' commands cannot interleave on the connection.
         """
         async with self._outstanding:
             deadline, pause_s = now() + self._timeout_s, FIRST_PAUSE_S
@@ -281,7 +282,7 @@ class Client(Locks):
     async def _send(
         request: _Request, session: _Session, serial: int, connection: Connection
     ) -> object:
-        reply = (await asyncio.gather(*connection.request(*request(session.call(serial)))))[-1]
+        reply = (await connection.ask_all(request(session.call(serial))))[-1]
         if isinstance(reply, hiredis.ReplyError):
             raise reply
         return reply
@@ -334,13 +335,7 @@ class Transaction:
         watched = [word for item in self._revisions.items() for word in item]
         before = [("SESSION", "WATCH", *watched)] if watched else []
         commands = [*before, ("MULTI",), *self._writes]
-
-        def request(call: tuple[Word, ...]) -> tuple[bytes, int]:
-            # One buffer, so that other tasks' commands cannot interleave on the connection.
-            whole = [*map(encode, commands), encode((*call, "EXEC"))]
-            return b"".join(whole), len(whole)
-
-        reply = await self._client._once(request)
+        reply = await self._client._once(lambda call: [*commands, (*call, "EXEC")])
         if reply is None:
             return False
         self.results = cast(list[object], reply)
