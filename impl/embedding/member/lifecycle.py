@@ -18,7 +18,7 @@ from impl.consensus.config.values import parse_seconds
 from impl.consensus.health_conditions import Problem
 from impl.consensus.member import TICK_S, Member, open_directory
 from impl.consensus.membership import recovery_commands
-from impl.consensus.membership.address_book import AddressBook, was_removed
+from impl.consensus.membership.address_book import WithAddresses, was_removed
 from impl.consensus.membership.change_commands import Refusal, wait_until
 from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer
@@ -332,12 +332,9 @@ class Host:
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """Return the report for a peer: this member's problems, and if the peer was removed."""
-        is_removed = self.node.leads and was_removed(self.node.server, self._address_book(), peer)
+        book = self._machine.book if isinstance(self._machine, WithAddresses) else {}
+        is_removed = self.node.leads and was_removed(self.node.server, book, peer)
         return self._member.health.lasting(), is_removed
-
-    def _address_book(self) -> AddressBook:
-        """Return the replicated addresses of the members, if the state has them."""
-        return {}
 
     def _on_exception(self, reason: str, error: BaseException) -> None:
         self._cause = error
