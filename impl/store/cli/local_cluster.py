@@ -12,7 +12,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any
@@ -38,30 +38,23 @@ class Ports:
     peers: int
 
 
+@dataclass(eq=False)
 class LocalCluster:
     """Nodes 1 to n, each with its own directory below ``directory``."""
 
-    def __init__(
-        self,
-        directory: Path,
-        cluster_id: str,
-        ports: dict[int, Ports],
-        locked: int,
-        removed: frozenset[int] = frozenset(),
-    ) -> None:
-        self.directory = directory
-        self._lock = locked
-        self.cluster_id = cluster_id
-        self.ports = ports
-        self.removed = removed
-        """Nodes that were removed from the cluster: they are not started again."""
-        self.http: dict[int, int] = {}
-        """The HTTP port of each node, chosen at each start."""
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.record = False
-        """Whether every node records its events for replay."""
-        self.killed: set[int] = set()
-        """The nodes that were stopped from the web page, which can restart them."""
+    directory: Path
+    cluster_id: str
+    ports: dict[int, Ports]
+    _lock: int
+    removed: frozenset[int] = frozenset()
+    """Nodes that were removed from the cluster: they are not started again."""
+    http: dict[int, int] = field(default_factory=dict)
+    """The HTTP port of each node, chosen at each start."""
+    processes: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)
+    record: bool = False
+    """Whether every node records its events for replay."""
+    killed: set[int] = field(default_factory=set)
+    """The nodes that were stopped from the web page, which can restart them."""
 
     @property
     def actions(self) -> dict[str, Callable[[int], None]]:
