@@ -25,8 +25,6 @@ Actions = Mapping[str, Callable[[int], None]]
 class LocalPage(ThreadingHTTPServer):
     """The HTTP server of the web page that shows a local cluster and injects faults into it."""
 
-    daemon_threads = True
-
     def __init__(self, nodes: Mapping[int, int], actions: Actions, port: int = 0) -> None:
         """Start serving. ``nodes`` is a live mapping from member numbers to HTTP ports."""
         super().__init__((HOST, port), _Handler)
