@@ -103,7 +103,6 @@ class Session:
         """The names of the non-data commands that the client has sent."""
         self.reported_master: bool | None = None
         """Whether INFO called this node the master, if the client follows the leader."""
-        self._parser.trust(is_authenticated=self.identity.is_authenticated)
         self.database = 0
         """The selected database."""
         self._transaction: Transaction | None = None
@@ -116,16 +115,13 @@ class Session:
         """Whether CLIENT CACHING applies to the next command or transaction."""
         self._note_state()
 
-    def trust(self) -> None:
-        """Lift the parser's limits, since the client has authenticated."""
-        self._parser.trust(is_authenticated=True)
-
     def restrict(self) -> None:
         """End the connection at its first command that does not administer the node."""
         self.is_surplus = True
         self._note_state()
 
     def _note_state(self) -> None:
+        self._parser.trust(is_authenticated=self.identity.is_authenticated)
         self._only_listens = bool(self.subscriptions) and self.identity.protocol == 2
         is_restricted = self._only_listens or self.is_surplus
         self._takes_data = self.identity.is_authenticated and not is_restricted

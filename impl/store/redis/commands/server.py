@@ -93,18 +93,6 @@ def _reset(session: Session, args: list[bytes]) -> Action:
     return Local(reply)
 
 
-def _auth(session: Session, args: list[bytes]) -> Action:
-    reply = session.identity.auth(args)
-    session.trust()
-    return session.reply(reply)
-
-
-def _hello(session: Session, args: list[bytes]) -> Action:
-    reply = session.identity.hello(args)
-    session.trust()
-    return session.reply(reply)
-
-
 def _choose_replies(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT REPLY, which itself has no reply unless it is ON."""
     (mode,) = session.latest.given(args)
@@ -264,10 +252,14 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     "noscript,loading,stale,fast,no_auth,allow_busy connection -",
     ("quit [arg...]", lambda *_: Local(OK, close=True), "Close the connection"),
     ("reset", _reset, "Reset the connection"),
-    ("auth [username] password", _auth, "Authenticate the connection"),
+    (
+        "auth [username] password",
+        _immediate(lambda s, w: s.identity.auth(w)),
+        "Authenticate the connection",
+    ),
     (
         "hello [protover] [AUTH (username password)] [SETNAME clientname]",
-        _hello,
+        _immediate(lambda s, w: s.identity.hello(w)),
         "Choose the protocol",
     ),
     "loading,stale dangerous -",

@@ -263,6 +263,28 @@ def test_input_after_authentication_may_be_large() -> None:
     assert client.send(large) == b"+OK\r\n"
 
 
+LOGINS = [
+    "AUTH secret",
+    "AUTH wrong",
+    "HELLO 3 AUTH default secret",
+    "HELLO 2 AUTH default secret BAD",
+    "HELLO 2 AUTH default secret SETNAME \x7f",
+    "HELLO 2 AUTH default secret AUTH default wrong",
+    "RESET",
+]
+
+
+@pytest.mark.parametrize("first", LOGINS)
+def test_input_may_be_large_whenever_commands_are_allowed(first: str) -> None:
+    for second in ["PING", *LOGINS]:
+        client = Connection(Server(), password="secret")
+        for command in (first, second):
+            client.send(encoded(*command.encode().split()))
+        is_allowed = client.send(encoded(b"SET", b"k", b"v")) == b"+OK\r\n"
+        large = client.send(encoded(b"SET", b"k", b"v" * 20_000))
+        assert (large == b"+OK\r\n") == is_allowed, second
+
+
 @pytest.mark.parametrize(
     "begun", [b"*2\r\n$3\r\nGET\r\n$1\r\n", b"*1\r\n:1\r\n", b"*1\r\n$4\r\nPING\r\n*1"]
 )
