@@ -74,16 +74,14 @@ class Notation(Model[State, Any, Any, Any]):
             case Snapshot(last_included_index=index, last_included_term=term, data=data):
                 at = f"{index}@t{term}: {show(data)}; {self.show(value.configuration)}"
                 return f"<snapshot {at}>"
-            case Entry(term=term, payload=Configuration() as configuration):
-                return f"t{term}:{self.show(configuration)}"
             case Entry(term=term, payload=NoOp()):
                 return f"t{term}:no-op"
             case Entry(term=term, payload=ClientCommand(request_id=request_id)):
                 return f"t{term}:{self.show(request_id)}"
             case RequestId(client_id=client_id, serial_number=number):
                 return f"{self.name_of(client_id)}#{number}"
-            case Entry(term=term, payload=Command(data=data)):
-                return f"t{term}:{show(data)}"
+            case Entry(term=term, payload=Command() | Configuration() as payload):
+                return f"t{term}:{self.show(payload)}"
             case Command(data=data):
                 return show(data)
             case Configuration(old=old, new=new):
