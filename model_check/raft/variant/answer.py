@@ -36,14 +36,6 @@ class Kind(Enum):
     DIFFERENCE = auto()
 
 
-def kind_of(one: Property | Goal) -> Kind:
-    """Classify a property. One without a tier, such as ``no_exception``, is a guarantee."""
-    if isinstance(one, Goal):
-        return Kind.DEAD_END
-    kinds = {Tier.SAFETY: Kind.GUARANTEE, Tier.SUPPORTING: Kind.SUPPORTING}
-    return kinds.get(TIERS.get(one.name, Tier.SAFETY), Kind.DIFFERENCE)
-
-
 @dataclass(frozen=True, slots=True)
 class Failure:
     """A property or goal that fails, and the run that shows it."""
@@ -55,7 +47,11 @@ class Failure:
 
     @property
     def kind(self) -> Kind:
-        return kind_of(self.failed)
+        """What it means. A property without a tier, such as ``no_exception``, is a guarantee."""
+        if isinstance(self.failed, Goal):
+            return Kind.DEAD_END
+        kinds = {Tier.SAFETY: Kind.GUARANTEE, Tier.SUPPORTING: Kind.SUPPORTING}
+        return kinds.get(TIERS.get(self.failed.name, Tier.SAFETY), Kind.DIFFERENCE)
 
 
 @dataclass(frozen=True, slots=True)
