@@ -96,7 +96,6 @@ class Num(Symbolic):
     """A symbolic integer."""
 
     __class__ = property(lambda self: int)
-    __hash__ = Symbolic.__hash__
 
     def __lt__(self, other: Any) -> bool:
         return path().decide(self.term < z(other))
