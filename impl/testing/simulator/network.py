@@ -24,6 +24,7 @@ from spec.properties.base import Step
 LATENCY_S = 0.0005, 0.002
 TCP_TIMEOUT_S, RETRANSMISSION_S = 10.0, 900.0
 """How long a connection may make no progress: a client's, and a peer's without TCP_USER_TIMEOUT."""
+WINDOW_BYTES = 64 << 10
 
 Factory = Callable[[], asyncio.Protocol]
 Direction = tuple[str, str]
@@ -45,13 +46,13 @@ class NetworkLoop(Loop):
         """When data has last arrived from one machine at another."""
         self.split_share = 0.0
         """The share of writes that arrive in several parts."""
-        self.window_bytes = 1 << 16
+        self.window_bytes = WINDOW_BYTES
         """How many bytes may be in flight or unread before they count as a write buffer."""
         self.connections: list[Endpoint] = []
         self.closed: WeakKeyDictionary[asyncio.Protocol, Machine] = WeakKeyDictionary()
         """The protocols of the machines' closed connections, for as long as they are not freed."""
         self._listeners: dict[tuple[str, int], tuple[Machine, Factory, SSLContext | None]] = {}
-        self._ports = 40_000
+        self._ports = count(40_001)
         self.names = NameServer()
         self.wiretap: Callable[[Machine | None, Machine | None, bytes], None] | None = None
         """Called with the sender, the receiver and the data of each write."""
@@ -99,11 +100,8 @@ class NetworkLoop(Loop):
             raise ConnectionRefusedError(111, "Connection refused")
         machine, accept, listening = listener
         certificates = shake_hands(ssl, listening)
-        self._ports += 1
-        one, other = (
-            Endpoint(self, here, (host, port)),
-            Endpoint(self, machine, ("127.0.0.1", self._ports)),
-        )
+        one = Endpoint(self, here, (host, port))
+        other = Endpoint(self, machine, ("127.0.0.1", next(self._ports)))
         one.other, other.other = other, one
         self.connections += one, other
         for end, certificate in zip((one, other), certificates, strict=True):
@@ -123,9 +121,7 @@ class Socket:
     """The options of one end of a connection between machines."""
 
     family = socket.AF_INET
-
-    def __init__(self) -> None:
-        self.timeout_s = RETRANSMISSION_S
+    timeout_s = RETRANSMISSION_S
 
     def setsockopt(self, level: int, option: int, value: int) -> None:
         """Set an option. Only ``TCP_USER_TIMEOUT`` has an effect."""

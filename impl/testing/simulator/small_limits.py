@@ -9,6 +9,7 @@ from typing import Any
 
 from impl.client import MAX_OUTSTANDING
 from impl.store.server.limits import ServerLimits
+from impl.testing.simulator.network import WINDOW_BYTES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -17,7 +18,7 @@ class ExampleLimits(ServerLimits):
 
     outstanding_writes: int = MAX_OUTSTANDING
     lock_place_s: float = 1.5
-    window_bytes: int = 1 << 16
+    window_bytes: int = WINDOW_BYTES
 
 
 FIXED = {
