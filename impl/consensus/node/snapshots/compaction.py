@@ -66,7 +66,7 @@ class CompactionLimits:
     transfer_idle_s: float = 5.0
     """A transfer counts as over if the peer requests no further piece within this time."""
     refetch_s: float = 10.0
-    """The delay before a download that could not be stored is retried; longer than the last."""
+    """The delay before a download that was not stored is retried; above ``transfer_idle_s``."""
 
 
 @dataclass(eq=False, kw_only=True)
