@@ -12,7 +12,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, mkdtemp
@@ -72,10 +72,8 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
         server_id=owner.server_id,
         configuration=empty_configuration,
     )
-    try:
+    with closing(storage):
         yield owner, storage
-    finally:
-        storage.close()
 
 
 def save_directory(
@@ -265,7 +263,7 @@ def _fill(
     storage = open_storage(
         directory, cluster_id=cluster, server_id=member, configuration=configuration
     )
-    try:
+    with closing(storage):
         storage.load()
         writer = storage.begin_snapshot()
         for chunk in machine.snapshot():
@@ -280,5 +278,3 @@ def _fill(
         storage.write([term, PersistSnapshot(snapshot=snapshot)])
         if all(map(is_incarnation, founders)):
             store_identity(storage, founder_of(founders, member))
-    finally:
-        storage.close()
