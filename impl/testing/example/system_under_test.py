@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, closing
 from random import Random
-from typing import Literal, TypeVar
+from typing import Literal
 
 from impl.testing.checks import recovery
 from impl.testing.checks.cluster_time import ClusterTime
@@ -37,7 +37,6 @@ from spec.log import last_index
 from spec.properties.base import Step
 from spec.recovery.identity import ClusterId, is_incarnation
 
-T = TypeVar("T")
 NodeSelector = int | Literal["leader"]
 """The leader, or the position of a node counted from 1, modulo the number of nodes."""
 
@@ -57,6 +56,7 @@ class System:
         self._stack = ExitStack()
         self.seed, self.setup = seed, setup
         self._simulation = self._stack.enter_context(simulate(seed))
+        self.run = self._simulation.run
         self._random = Random(seed)
         self.loop = loop = self._simulation.loop
         self.timeline = Timeline(loop)
@@ -66,13 +66,16 @@ class System:
         loop.window_bytes = self.limits.window_bytes
         settings = {"heartbeat": HEARTBEAT, "request_timeout": deployment.request_timeout}
         self.operator = operator = Operator(loop, self._simulation.disks, size, **settings)
+        self.voters = operator.intended_voters
         self.installer = Installer(deployment, self._simulation, operator)
 
         self.committed_log = log = CommittedLog(operator, self.limits.store)
         self.history = History(log, self.limits, self.timeline)
         self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), seed)
-        self._background = Background(loop)
-        self.injector = Injector(operator, self._background, self.traffic, self.timeline)
+        background = Background(loop)
+        self.start = background.start
+        """Starts work that ``heal`` waits for. If it raises, the current step fails."""
+        self.injector = Injector(operator, background, self.traffic, self.timeline)
         self.injector.hiccups = deployment.hiccups()
         self.injector.has_unsteady_clock = deployment.unsteady_clock
         self.time = ClusterTime(loop, log, self.history, self.injector)
@@ -114,14 +117,6 @@ class System:
             monitor.on_step(step)
 
     # --- Running --------------------------------------------------------------------------------
-
-    def run(self, work: Awaitable[T]) -> T:
-        """Advance time until ``work`` is done, and return its result."""
-        return self._simulation.run(work)
-
-    def start(self, work: Work) -> None:
-        """Start work that ``heal`` waits for. If it raises, the current step fails."""
-        self._background.start(work)
 
     def spawn(self, work: Work, wait: float = 0) -> None:
         """Start work from a rule, and let ``wait`` seconds pass."""
@@ -207,10 +202,6 @@ class System:
         if selector == "leader":
             return max(nodes, key=lambda node: node.raft.server.current_term if node.leads else 0)
         return nodes[(selector - 1) % len(nodes)]
-
-    def voters(self) -> list[ServerNode]:
-        """Return the nodes that the operator considers voters."""
-        return self.operator.intended_voters()
 
     def stop_removed(self) -> None:
         """Kill the nodes that run although they were removed."""
