@@ -70,7 +70,7 @@ class Reader:
         self.cut_short: list[str] = []
         self.known_fields = FIELDS if rules else FIELDS - FIELDS_OF_RULES
         self.given_fields: set[str] = set()
-        self.read_fields: set[str] = set()
+        self.ignored_fields: set[str] = set()
 
     def changes(self, sources: Iterable[Source]) -> Iterator[tuple[Line, Change]]:
         """Yield each line with its fields. Raises ``UnreadableTrace``."""
@@ -125,7 +125,7 @@ class Reader:
         applied = fields.get("applied")
         if "commit" not in self.given_fields and type(applied) is int and applied >= 0:
             known["applied"] = applied
-        self.read_fields.update(known)
+        self.ignored_fields.update(fields.keys() - known)
         return known
 
 

@@ -201,7 +201,7 @@ def _lacks(reader: Reader, nodes: Nodes) -> str:
 def _remarks(reader: Reader, nodes: Nodes) -> Iterator[str]:
     for line in reader.cut_short:
         yield f"{line} is cut short, and was skipped"
-    if ignored := reader.given_fields - reader.read_fields:
+    if ignored := reader.ignored_fields:
         advice = '; "vote", and "applied" beside "commit", need --rules' * bool(ignored & FIELDS)
         yield f"ignored fields: {_abbreviated(', '.join(sorted(ignored)))}{advice}"
     if nodes.fallen_term:

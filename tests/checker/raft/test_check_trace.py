@@ -367,6 +367,12 @@ def test_what_a_node_has_applied_is_compared(rules):
     assert [*check_trace(lines, rules=rules).violations] == ["state_machine_safety"]
 
 
+def test_a_field_that_is_read_only_in_some_lines_is_named_as_ignored():
+    applies, commits = [{"node": 1, "applied": 0}], [{"node": 2, "commit": 0, "applied": 0}]
+    for files in ((applies, commits), (commits, applies)):
+        assert "ignored fields: applied" in str(check_trace(*files))
+
+
 # --- Files ----------------------------------------------------------------------------------------
 
 AS_PEOPLE_WRITE = {
