@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
@@ -75,7 +75,7 @@ class Attempt:
                 checkpoints.saver(self._model, self.search, self._monitor) if checkpoints else None
             )
             is_parallel = request.workers > 1 and type(space) is StateSpace
-            worker = stack.enter_context(self._worker) if is_parallel else None
+            worker = stack.enter_context(closing(self._worker)) if is_parallel else None
             layers = self._conditions, space, worker, saver, *request.extensions, self._monitor
             self.search.extensions += [one for one in layers if isinstance(one, Extension)]
             try:
