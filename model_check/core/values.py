@@ -62,13 +62,11 @@ def among(value: Any, others: Iterable[Any]) -> bool:
 class Numbering(Generic[T]):
     """Interned values, numbered in the order in which they were first seen."""
 
-    def __init__(self, *first: T) -> None:
+    def __init__(self) -> None:
         self.all: list[T] = []
         self._first: dict[int, int] = {}
         """For each hash, the number of the first value that has it."""
         self._others: dict[Content, int] = {}
-        for value in first:
-            self.of(value)
 
     def of(self, value: T) -> int:
         """Return the number of a value; a new one gets the next."""
