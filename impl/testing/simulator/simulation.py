@@ -8,7 +8,7 @@ import io
 import logging
 import random
 import warnings
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,9 +20,21 @@ from impl.testing.simulator.filesystem import Disks
 from impl.testing.simulator.network import NetworkLoop
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., object])
 
 MEMORY = Path("/dev/shm")
 """Where the nodes' files are kept, if this directory exists."""
+
+
+def with_room_for_calls(function: F) -> F:
+    """Make a function begin a stack chunk that is large enough for all that it calls.
+
+    CPython keeps frames in chunks of 16 KiB, and may map and unmap one at each call that crosses
+    their boundary (gh-142183). pytest's frames nearly fill the first, which can halve the speed of
+    a simulation. A frame of 128 KiB gets a chunk of twice that size.
+    """
+    function.__code__ = function.__code__.replace(co_stacksize=1 << 14)
+    return function
 
 
 class Simulation(NamedTuple):
@@ -31,6 +43,7 @@ class Simulation(NamedTuple):
     loop: NetworkLoop
     disks: Disks
 
+    @with_room_for_calls
     def run(self, work: Awaitable[T], timeout_s: float = 900) -> T:
         """Advance virtual time until ``work`` is done, and return its result.
 

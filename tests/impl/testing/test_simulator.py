@@ -12,6 +12,7 @@ import resource
 import threading
 import traceback
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -170,3 +171,20 @@ def test_a_simulation_restores_the_host_process_even_after_an_exception() -> Non
         simulation.run(scenario(Operator(*simulation, 3)))
     assert host_state() == before
     assert not simulation.disks.root.exists()
+
+
+def test_no_call_maps_memory_however_deep_the_stack_of_the_caller_is() -> None:
+    async def page_faults_of_calls() -> int:
+        before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+        for _ in range(1000):
+            at_depth(20, int)
+        return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
+
+    def at_depth(depth, call):
+        return at_depth(depth - 1, call) if depth else call()
+
+    def run() -> int:
+        return simulation.run(page_faults_of_calls())
+
+    with simulate(1) as simulation, ThreadPoolExecutor(1) as new_stack:
+        assert max(new_stack.submit(at_depth, n, run).result() for n in range(0, 200, 10)) < 500
