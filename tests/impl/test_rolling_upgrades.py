@@ -14,19 +14,15 @@ import pytest
 import redis
 
 from impl.client import Client
-from tests.support.old_version import PEERS, old_source
+from tests.support.old_version import PEERS, shared_source
 from tests.support.processes import ROOT, SLOW, Node, Nodes, eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 @pytest.fixture
-def old_root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """Extract the source of an earlier release."""
-    root = old_source(tmp_path / "old", request.param)
-    if root is None:
-        pytest.skip(f"needs the history of the repository back to {request.param}, and git")
-    return root
+def old_root(request: pytest.FixtureRequest) -> Path:
+    return shared_source(request.param)
 
 
 def exercise(nodes: Nodes) -> None:

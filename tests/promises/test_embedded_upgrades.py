@@ -11,7 +11,7 @@ import pytest
 from impl.embedding.codec.base import Packing, Refused
 from impl.embedding.codec.hints import codec_of
 from tests.promises import corpus
-from tests.support.old_version import PEERS, WITH_LIBRARY, old_source, python_of
+from tests.support.old_version import PEERS, WITH_LIBRARY, python_of, shared_source
 from tests.support.processes import PATIENCE_S, ROOT, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -56,10 +56,8 @@ class Members(ExitStack):
 
 
 @pytest.fixture
-def old(release: str, tmp_path: Path) -> Path:
-    if (source := old_source(tmp_path / "old", release)) is None:
-        pytest.skip(f"needs the history of the repository back to {release}, and git")
-    return source
+def old(release: str) -> Path:
+    return shared_source(release)
 
 
 @pytest.mark.parametrize("release", WITH_LIBRARY)
