@@ -34,6 +34,11 @@ KILLED = {m.name: m for m in MUTANTS if m.noticed_by}
 
 LONG = {"B51", "L20", "X48", "X68"}
 """The mutants with the largest searches."""
+LARGE = {
+    *("B22", "B30", "B42", "B45", "B59", "E22", "X34", "X36", "X64", "X85", "X89", "X96", "X98"),
+    *("D03", "D04", "D07", "D08", "D13", "D14", "D15", "D21", "D22", "D24", "D26"),
+}
+"""The next largest: only ``--all-mutants`` searches them again for a shortest counterexample."""
 
 
 @pytest.mark.parametrize(
@@ -43,7 +48,7 @@ LONG = {"B51", "L20", "X48", "X68"}
 )
 def test_every_mutant_has_its_expected_result_and_harm(mutant: Mutant) -> None:
     """Each is a row of ``--all-mutants``."""
-    row = with_harm(run(mutant, workers=1))
+    row = with_harm(run(mutant, workers=1, shortest=mutant.name not in LARGE))
     assert row.as_expected, str(row)
     assert row.steps or not mutant.scenario, "a lost disk's mutant has a counterexample"
 
@@ -59,7 +64,8 @@ OF_FIGURE_2 = [
     and replace(mutant.setup, servers=3, terms=3, log_length=2) == MAIN_JOB
 ]
 """The mutants that need no extension, and no larger bounds than the main job has."""
-IN_CI = OF_FIGURE_2[::16]
+IN_CI = {*OF_FIGURE_2[::16]} - {"B26"}
+"""A sample, without the one that needs nearly the whole search."""
 
 
 @pytest.mark.parametrize(

@@ -126,5 +126,5 @@ def test_the_safety_tier_passes_safe_changes_and_fails_unsafe_ones(patch, violat
     mutant = Mutant(name="edit", title="", harmless="unknown", patches=(patch,))
     model = RaftModel(parse_setup("--servers 3 --terms 3"), load(mutant))
     only = with_tiers_expanded(["safety"], (each.name for each in model.properties()))
-    result = check(model, only=only)
+    result = check(model, only=only, shortest=False)
     assert violated in str(result.trace) if violated else result.result == "exhausted"

@@ -86,9 +86,12 @@ def climbs_every_rung(name):
     return VARIANTS[name]["result"] != "unsafe"
 
 
+FOUND_OTHERWISE = {"count_old_terms", "follower_commits_any_term", "joint_election_ignores_old"}
+"""Variants with large searches whose bug CI finds as a mutant, or in ``test_history_variables``."""
+
+
 def takes_minutes(name):
-    """The harm of ``count_old_terms`` needs a late rung. CI finds it as that of the mutant B31."""
-    return climbs_every_rung(name) or "rung" in VARIANTS[name] or name == "count_old_terms"
+    return climbs_every_rung(name) or "rung" in VARIANTS[name] or name in FOUND_OTHERWISE
 
 
 @pytest.mark.parametrize("name", VARIANTS)
@@ -112,7 +115,9 @@ def test_a_variant_that_is_not_unsafe_gets_its_answer_on_the_first_rungs(name, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in VARIANTS if "rung" in VARIANTS[name]])
+@pytest.mark.parametrize(
+    "name", [n for n in VARIANTS if "rung" in VARIANTS[n] and n not in FOUND_OTHERWISE]
+)
 def test_a_variant_that_breaks_an_extension_is_refuted_by_a_required_rung(name, tmp_path):
     assert_answer(name, tmp_path, ONE_REQUIRED_RUNG.format(VARIANTS[name]["rung"]))
 
