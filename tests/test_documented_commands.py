@@ -114,7 +114,9 @@ def test_ci_runs_every_command_of_a_page(page: Path, run_by_ci) -> None:
 
 
 def test_ci_runs_every_proof_in_full() -> None:
-    assert '\nmake prove "${on_optimised[@]}"\n' in (ROOT / ".ci/run").read_text()
+    script = (ROOT / ".ci/run").read_text()
+    _, after = script.split('\nmake prove "${on_optimised[@]}" &\nproofs=$!\n')
+    assert '\nwait "$proofs"\n' in after, "only this passes on their exit code"
 
 
 def python(words: str) -> subprocess.CompletedProcess[str]:

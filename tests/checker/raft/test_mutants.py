@@ -36,7 +36,7 @@ LONG = {"B51", "L20", "X48", "X68"}
 """The mutants with the largest searches."""
 LARGE = {
     *("B22", "B30", "B42", "B45", "B59", "E22", "X34", "X36", "X64", "X85", "X89", "X96", "X98"),
-    *("D03", "D04", "D07", "D08", "D13", "D14", "D15", "D21", "D22", "D24", "D26"),
+    *("D03", "D04", "D07", "D08", "D13", "D14", "D21", "D22", "D26"),
 }
 """The next largest: only ``--all-mutants`` searches them again for a shortest counterexample."""
 
