@@ -45,7 +45,7 @@ TINY = [
     (1, 2, 2, "server"),
     (2, 2, 1, "paper"),
     (2, 1, 1, "server"),
-    (3, 1, 1, "paper"),
+    pytest.param((3, 1, 1, "paper"), marks=pytest.mark.long),
 ]
 
 

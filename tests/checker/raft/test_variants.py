@@ -86,7 +86,10 @@ def climbs_every_rung(name):
     return VARIANTS[name]["result"] != "unsafe"
 
 
-FOUND_OTHERWISE = {"count_old_terms", "follower_commits_any_term", "joint_election_ignores_old"}
+FOUND_OTHERWISE = {
+    *("count_old_terms", "follower_commits", "follower_commits_any_term"),
+    *("joint_election_ignores_old", "joint_ignores_new"),
+}
 """Variants with large searches whose bug CI finds as a mutant, or in ``test_history_variables``."""
 
 

@@ -72,7 +72,10 @@ def without_measurements(result: Result) -> dict:
 
 @pytest.mark.parametrize(
     ("case", "count"),
-    [("raft", 1), ("raft", 3), ("raft, not reduced", 2), ("mutant", 2), ("user model", 3)],
+    [
+        pytest.param("raft", 1, marks=pytest.mark.long),
+        *(("raft", 3), ("raft, not reduced", 2), ("mutant", 2), ("user model", 3)),
+    ],
 )
 def test_result_does_not_depend_on_the_number_of_shards(cluster, case: str, count: int) -> None:
     assert report_of(case, expand=partial(cluster, shards=count)) == report_of(case)
