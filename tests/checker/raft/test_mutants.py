@@ -65,7 +65,7 @@ OF_FIGURE_2 = [
 ]
 """The mutants that need no extension, and no larger bounds than the main job has."""
 IN_CI = {*OF_FIGURE_2[::16]} - {"B26"}
-"""A sample, without the one that needs nearly the whole search."""
+"""A sample, without the one whose search is the longest."""
 
 
 @pytest.mark.parametrize(
