@@ -520,9 +520,9 @@ PROGRAMS = {
     "2df8f548": {**COMMON, **{name: keeper(*each) for name, each in VALUES_OF_0_5.items()}},
 }
 """By the commit of the release."""
-PROGRAMS["80ce6218"] = PROGRAMS["74e265a8"] = PROGRAMS["f3cbb8a8"] = PROGRAMS["2df8f548"]
+PROGRAMS |= dict.fromkeys(("f3cbb8a8", "74e265a8", "80ce6218", "9d288930"), PROGRAMS["2df8f548"])
 PROGRAMS["2df8f548"] = PROGRAMS["2df8f548"] | LOCAL_DEFAULTS
-EXACT = "2df8f548", "f3cbb8a8", "74e265a8", "80ce6218"
+EXACT = "2df8f548", "f3cbb8a8", "74e265a8", "80ce6218", "9d288930"
 """The programs of these releases get values that are identical, and not only equal."""
 
 
