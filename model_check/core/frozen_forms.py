@@ -43,7 +43,8 @@ class FreezingTransitions(Transitions):
         if token != NONE:
             return super().answer(state, token)
         self.novel.append((state, token))
-        if state not in self.frozen and (form := self._form_of(state)) != state:
+        is_new = self.takes_new_members and state not in self.frozen
+        if is_new and (form := self._form_of(state)) != state:
             self._add_member(state, form)
         return encode_answer(self.frozen.get(state, state), may_saturate=False)
 

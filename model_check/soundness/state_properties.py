@@ -15,8 +15,7 @@ import numpy as np
 
 from model_check.core.arrays import Words, distinct
 from model_check.core.invariants import PropertyChecker
-from model_check.core.properties import Witness
-from model_check.core.quantifiers import HOLDS, Combinations
+from model_check.core.quantifiers import Combinations
 from model_check.core.reductions import FROZEN_FORMS, SideConditionFailure
 from model_check.core.transitions import Transitions
 from model_check.soundness.orbits import OrbitCheck
@@ -79,16 +78,13 @@ class StatePropertyCheck:
 
         ``is_whole`` is false for a relation, which is only a part of a property. If a property is
         about states alone, those of the highest round were also checked before they were frozen.
-        But a witness must not rest on their forms.
         """
-        transitions, (rows, verdicts) = self._transitions, combinations.reached.all()
+        transitions, (rows, _) = self._transitions, combinations.reached.all()
         states = rows[:, combinations.state_columns]
         is_frozen: Words = np.isin(states, [*transitions.members])
         if is_whole and is_frozen.any() and states.shape == rows.shape:
             rounds = np.array(transitions.state_orbits.rounds)[states]
-            is_witness = [isinstance(question, Witness) for question in combinations.questions]
-            reaches = (verdicts[:, is_witness] == HOLDS).any(axis=1, keepdims=True)
-            is_frozen &= (rounds < rounds.max(axis=1, keepdims=True)) | reaches
+            is_frozen &= rounds < rounds.max(axis=1, keepdims=True)
         return is_frozen
 
     def _mismatch(

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, namedtuple
 from itertools import count, cycle, islice
 
 import pytest
 
-from model_check import Limits, Reductions, check
+from model_check import Goal, Limits, Model, Outcome, Reductions, check
 from model_check.attempts.reduced import Attempt
 from model_check.core.frozen_forms import WELL_DEFINED
 from model_check.core.reductions import FROZEN_FORMS
@@ -31,6 +31,7 @@ WITHOUT_ROUNDS = Reductions(obsolete=False, symmetry=False, rounds=False)
 def by_rank_at_once(monkeypatch):
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
     monkeypatch.setattr("model_check.raft.model.raft_model.FEWEST_SERVERS", 3)
+    monkeypatch.setattr(RaftModel, "witnesses", lambda _: ())
 
 
 def findings(result):
@@ -47,7 +48,7 @@ def comparisons(readers, monkeypatch):
         )
         if plain.result != "stopped" and not plain.reason:
             monkeypatch.setattr(
-                "model_check.core.search.BREADTH_FIRST_STATES", (0, 0, 10)[seed % 3]
+                "model_check.core.search.BREADTH_FIRST_STATES", (0, 0, 10, 100)[seed % 4]
             )
             result = check(RandomFrozenForms(seed, reader), workers=1 + (seed % 7 == 0))
             yield (seed, reader), result, findings(result) != findings(plain)
@@ -66,14 +67,15 @@ def test_random_protocols_have_the_same_findings_as_without_frozen_forms(protoco
             one.failure.claim for one in result.refuted if one.failure.reduction == FROZEN_FORMS
         ]
         if not reader and not result.model.has_goal and result.is_exhausted:
-            assert not [claim for claim in failed if "witness" not in claim], seed
+            assert not failed, seed
         kinds.update([result.result, *["refuted"] * bool(failed)])
     assert min(kinds["violated"], kinds["exhausted"], kinds["refuted"]) > protocols / 20, kinds
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "reader", [one for one in READERS if one not in ("a property of such a step", "a hint")]
+    "reader",
+    [one for one in READERS if one not in ("a property of such a step", "a hint", "a witness")],
 )
 def test_each_reader_changes_a_finding_unless_it_is_noticed(reader, monkeypatch):
     monkeypatch.setattr(FrozenCheck, "failures", lambda *_: iter(()))
@@ -91,6 +93,57 @@ def test_an_ill_defined_form_is_refuted(form):
     model = RandomFrozenForms(3)
     model.frozen_form = lambda _, state: form(state)
     assert WELL_DEFINED in [one.failure.claim for one in check(model).refuted]
+
+
+class SleepingBackup(Model):
+    """A backup that sleeps misses a new round. Its frozen form forgets the sleep.
+
+    Only the second initial state has enough work for the search to go by rank. So the sleeper is
+    behind only while it is breadth first, and its form gets the message on the way to the goal.
+    """
+
+    processes = (0, 1)
+    Node = namedtuple("Node", "jobs round done asleep", defaults=(0, 0, False))
+
+    def initial_states(self):
+        return [(self.Node(jobs),) * 2 for jobs in (0, 30)]
+
+    def actions(self, process, state):
+        own = ["sleep"] * (not state.jobs) if process else ["announce"]
+        return own + ["work"] * (state.done < state.jobs)
+
+    def act(self, process, state, action):
+        if action == "announce":
+            return Outcome(state=state._replace(round=1), sends=((1, 1),))
+        change = {"asleep": True} if action == "sleep" else {"done": state.done + 1}
+        return Outcome(state=state._replace(**change))
+
+    def deliver(self, process, state, source, message):
+        return Outcome(state=state if state.round or state.asleep else self.Node(state.jobs, 1))
+
+    def goals(self):
+        return [Goal(name="all", view=lambda s: s.round, asked=lambda v: not any(v), reached=all)]
+
+    def round_of_state(self, process, state):
+        return state.round
+
+    def round_of_message(self, message):
+        return message
+
+    def frozen_form(self, process, state):
+        return state._replace(done=0, asleep=None)
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+@pytest.mark.parametrize("breadth_first", [0, 100, 500])
+def test_a_false_form_hides_no_dead_end_wherever_ranks_begin(breadth_first, workers, monkeypatch):
+    monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", breadth_first)
+    assert check(SleepingBackup(), workers=workers).result == "dead end"
+
+
+def test_no_witness_is_reached_by_a_step_that_only_a_form_takes(monkeypatch):
+    for case, _, differs in islice(comparisons(["a witness"], monkeypatch), 8):
+        assert not differs, case
 
 
 # --- Raft -----------------------------------------------------------------------------------------

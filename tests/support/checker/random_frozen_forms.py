@@ -7,7 +7,7 @@ generators that are seeded with what they read.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from random import Random
 
 from model_check import (
@@ -183,18 +183,20 @@ class RandomFrozenForms(Model):
         ]
 
     def witnesses(self):
-        def witness(n, *states):
+        """Return none unless they are the reader: a search with witnesses freezes nothing."""
+
+        def of_states(n, *states):
             return self._of_states("a witness", 100 + n, states)
 
-        over = AnyState(), AnyState()
+        def of_step(n, state, _cause, after):
+            return state == Voter(*divmod(n, 2), vote=0) and after > state.round
+
+        kind, over = (
+            (of_states, (AnyState(), AnyState())) if self.seed % 2 else (of_step, (AnyStep(),))
+        )
         return [
-            Witness(
-                name=f"witness_{n}",
-                over=over,
-                predicate=lambda *s, n=n: witness(n, *s),
-                expected=False,
-            )
-            for n in range(4)
+            Witness(name=f"witness_{n}", over=over, predicate=partial(kind, n), expected=False)
+            for n in range(4 if self.reader == "a witness" else 0)
         ]
 
     def goals(self):
