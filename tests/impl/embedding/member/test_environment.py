@@ -19,6 +19,7 @@ import pytest
 
 from checked_raft import Blocking, command
 from checked_raft.testing import Simulation
+from impl.embedding.member import base_state_machine
 from impl.embedding.member.guarded_machine import GuardedMachine
 from tests.promises.embedded_application import Journal
 from tests.support.processes import free_port
@@ -124,3 +125,41 @@ def test_members_give_each_command_the_same_stack_and_change_no_setting(tmp_path
         depths = {depth for member in members for depth in member.read(lambda probe: probe.seen)}
         assert (process_state(), limits) == (before, [])
     assert len(depths) == 1
+
+
+def endless():
+    return endless()
+
+
+@dataclass
+class Walker:
+    """Has a command that runs out of stack."""
+
+    steps: int = 0
+
+    @command
+    def walk(self) -> None:
+        endless()
+
+
+def test_a_command_that_runs_out_of_stack_is_logged_also_when_it_is_replayed(monkeypatch):
+    logged = []
+    monkeypatch.setattr(base_state_machine.log, "error", lambda text, *a: logged.append(text % a))
+    with Simulation(Walker, 1, strict=False, snapshot_entries=1000) as cluster:
+        with pytest.raises(RecursionError):
+            cluster.call(Walker.walk)
+        assert "Walker.walk has reached the recursion limit" in logged.pop()
+        logged.clear()
+        cluster.crash(1)
+        cluster.start(1)
+        cluster.wait(2)
+        assert "compact()" in logged.pop()
+
+
+def test_a_replica_that_runs_out_of_stack_is_logged(caplog):
+    class Endless(Journal):
+        def apply(self, time_ms, commands):
+            return endless()
+
+    GuardedMachine(Endless()).apply(1, [b""])
+    assert "Endless.apply has reached the recursion limit" in caplog.text
