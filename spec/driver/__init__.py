@@ -4,4 +4,5 @@
 2. ``sessions``: client sessions, so that a retried command takes effect once (§8)
 3. ``clients``: what clients request and observe (§8)
 4. ``timers``: the limits of the timers, with which the time bounds are proved (§5.6)
+5. ``forwarding``: when a forwarded write is certainly lost, and may be sent again (D6.2)
 """

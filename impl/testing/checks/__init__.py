@@ -4,6 +4,7 @@
 ``cluster_time``     keys expire neither early nor late
 ``recovery``         convergence, equal replicas and bounded resources, once all faults have ended
 ``promptness``       a healthy cluster answers within a few round trips and fsyncs
+``pending_requests`` no request waits for a dead leader once there is a new one
 ``fencing``          no intact node is fenced, and no two ready replicas differ
 ``fault_reports``    whether a lasting fault is reported to the operator
 """
