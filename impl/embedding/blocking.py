@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Concatenate, Generic, ParamSpec, TypeVar, Unpack
 
@@ -57,6 +57,12 @@ class Blocking(Threaded, Generic[S]):
     def remove_member(self, member: int) -> None:
         """Remove a member, which may be down, or this one. Raises ``ChangeRefused``."""
         self._run(lambda: self._inner.remove_member(member))
+
+    def change_members(
+        self, *, add: Mapping[int, str] | None = None, remove: Iterable[int] = ()
+    ) -> None:
+        """Add and remove members in one joint change. Raises ``ChangeRefused``."""
+        self._run(lambda: self._inner.change_members(add=add, remove=remove))
 
     def take_over(self) -> None:
         """Continue without the other member of a pair; see ``Replicated.take_over``."""
