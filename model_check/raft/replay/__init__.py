@@ -6,6 +6,6 @@ seen the same step at an earlier log index. ``history_properties`` checks the pr
 elections and commits, and ``log_suffixes`` shortens the logs that are compared. ``run`` drives the
 replay, while ``parallel_checking`` checks in other processes. ``recorded_cluster_model`` presents a
 recorded cluster as a model that can be drawn and continued. ``impl.consensus.trace_recording``
-reads the records; it is the only part of the server that the checker imports.
+reads the records.
 ``checks_without_replay`` checks what it can of records that were made under other rules.
 """
