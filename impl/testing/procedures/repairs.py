@@ -80,8 +80,11 @@ async def rot_snapshot(system: System, node: ServerNode, random: Random) -> None
     path.write_bytes(content)
     os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
     system.note(f"a bit of the snapshot of {leader} is flipped")
+    could_fail, leader.may_fail = leader.may_fail, True  # it could not restart from these files
     await _rejoin_empty(system, system.operator.others(node)[0] if node is leader else node)
     await leader.ask("RAFT", "COMPACT")  # in case another leader has served the node
+    await until(system.loop, lambda: not path.exists(), RECOVERY_S)
+    leader.may_fail = could_fail
 
 
 async def _rejoin_empty(system: System, node: ServerNode) -> None:
