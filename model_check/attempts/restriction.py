@@ -7,7 +7,7 @@ from copy import copy
 from functools import partial
 from typing import Any
 
-from model_check.core.model_calls import ask, outcomes_of
+from model_check.core.model_calls import outcomes_of
 from model_check.core.values import Content, same
 from model_check.model import AnyModel, AnyOutcome, AnyStep, Property
 from model_check.reporting.trace import Trace
@@ -33,7 +33,7 @@ def near_cores(model: AnyModel, cores: Container[tuple[int, Any]], prop: Propert
     is_of_steps = prop.speaks_of(AnyStep)
 
     def allows(process: int, _source: int | None, _what: Any, outcome: AnyOutcome) -> bool:
-        core = ask(model.core_of_state, process, outcome.state)
+        core = model.core_of_state(process, outcome.state)
         if (process, outcome.state if core is None else core) in cores:
             return True
         return bool(is_of_steps and outcome.step and prop.verdict(*outcome.step) is False)

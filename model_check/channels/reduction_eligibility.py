@@ -5,7 +5,6 @@ from __future__ import annotations
 from itertools import permutations
 
 from model_check.channels.deadlock import checks_deadlock
-from model_check.channels.network import channel_of
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
 from model_check.core.properties import AllFacts, AllMessages, AnyMessage
@@ -18,7 +17,7 @@ def describe_channels(model: AnyModel) -> list[str]:
     links: dict[str, list[str]] = {}
     pairs = [*permutations(model.processes, 2)]
     for source, target in pairs:
-        if (channel := channel_of(model, source, target)) != Channel():
+        if (channel := model.channel(source, target)) != Channel():
             link = f"{model.name_of(source)} to {model.name_of(target)}"
             links.setdefault(str(channel), []).append(link)
     if len(links) == 1 and len(next(iter(links.values()))) == len(pairs):

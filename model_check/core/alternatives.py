@@ -22,7 +22,7 @@ from model_check.core.frozen_forms import FreezingTransitions
 from model_check.core.invariants import PropertyChecker, Tally
 from model_check.core.kernel import lib
 from model_check.core.model import AnyCoreModel
-from model_check.core.model_calls import ask, first_round_of
+from model_check.core.model_calls import first_round_of
 from model_check.core.properties import Property
 from model_check.core.quantifiers import FAILS, HOLDS, Combinations
 from model_check.core.reductions import ALTERNATIVES, SideConditionFailure
@@ -38,8 +38,8 @@ def has_cores(model: AnyCoreModel) -> bool:
     """Return whether a model has rounds, and a core for its first state."""
     if first_round_of(model) is None:
         return False
-    first = next(iter(ask(model.initial_states)))
-    return ask(model.core_of_state, model.processes[0], first[0]) is not None
+    first = next(iter(model.initial_states()))
+    return model.core_of_state(model.processes[0], first[0]) is not None
 
 
 class CoreTransitions(FreezingTransitions):
@@ -76,7 +76,7 @@ class CoreTransitions(FreezingTransitions):
 
     def _core_of(self, state: int) -> int:
         p, value = self.states[state]
-        core = ask(self.model.core_of_state, self.processes[p], value)
+        core = self.model.core_of_state(self.processes[p], value)
         return state if core is None else super()._state_id(p, self.table.number("a state", core))
 
 

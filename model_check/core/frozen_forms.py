@@ -12,7 +12,6 @@ from collections import defaultdict
 from typing import Any
 
 from model_check.core.model import AnyCoreModel, CoreModel
-from model_check.core.model_calls import ask
 from model_check.core.reductions import FROZEN_FORMS, SideConditionFailure
 from model_check.core.transitions import (
     ACTIONS,
@@ -52,7 +51,7 @@ class FreezingTransitions(Transitions):
         p, value = self.states[state]
         if value is STOPPED:
             return state
-        return self.state_id(p, ask(self.model.frozen_form, self.processes[p], value))
+        return self.state_id(p, self.model.frozen_form(self.processes[p], value))
 
     def _add_member(self, state: int, form: int) -> None:
         """Record a form for all renamings of a state, and give the state the form's inputs."""

@@ -1,24 +1,21 @@
-"""Call the methods of a model, and reject what they return if it breaks the interface."""
+"""Take the steps of a model, and reject the values that a search cannot store."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from types import GeneratorType
-from typing import Any, TypeVar
+from typing import Any
 
 from model_check.core.errors import (
     FAULTS,
     ModelError,
     definition_of,
-    first_line,
     in_one_line,
-    location_of,
 )
-from model_check.core.model import Action, AnyCoreModel, AnyOutcome, CoreModel, Outcome
+from model_check.core.model import AnyCoreModel, AnyOutcome, CoreModel, Outcome
 from model_check.core.values import attributes_in, written
 
-T = TypeVar("T")
 HASHABLE_TYPES = {
     **dict.fromkeys(("list", "deque", "ndarray"), "a tuple"),
     **dict.fromkeys(("dict", "defaultdict", "OrderedDict", "Counter"), "a tuple of pairs"),
@@ -29,48 +26,19 @@ HASHABLE_TYPES = {
 """The hashable replacement for each unhashable type."""
 
 
-def ask(method: Callable[..., T], *arguments: object) -> T:
-    """Call a method of the model, and convert any exception to a ``ModelError``."""
-    try:
-        return method(*arguments)
-    except ModelError as error:
-        error.at(location_of(error))
-        raise
-    except FAULTS as error:
-        name = getattr(method, "__name__", "a method")
-        problem = ModelError(f"{name}() of the model raised {first_line(error)}")
-        raise problem.at(location_of(error)) from error
-
-
-def actions_of(
-    model: CoreModel[Any, Any, Action, Any], process: int, state: object
-) -> list[Action]:
-    """Return the actions that the model offers a process. A string is rejected, not iterated."""
-    offered: object = model.actions(process, state)
-    if isinstance(offered, str) or not isinstance(offered, Iterable):
-        problem = ModelError(
-            f"actions() of the model must return a list of actions, not {written(offered)}"
-        )
-        raise problem.at(definition_of(model.actions))
-    return list(offered)
-
-
 def initial_facts_of(model: AnyCoreModel, states: Sequence[Any]) -> list[Any]:
     """Return the facts that an initial state has."""
-    facts = [*ask(model.initial_facts, tuple(states))]
+    facts = [*model.initial_facts(tuple(states))]
     reject_unhashable("a fact", facts, model.initial_facts)
     return facts
 
 
-def ask_integer(model: AnyCoreModel, name: str, *arguments: object) -> int:
-    """Call the method of this name. Raises ``ModelError`` if its result is not a number."""
-    method = getattr(model, name)
-    found = ask(method, *arguments)
-    try:
-        return int(found)
-    except (TypeError, ValueError, OverflowError):
-        problem = ModelError(f"{name}() of the model must return an integer, not {written(found)}")
-        raise problem.at(definition_of(method)) from None
+def round_of(model: AnyCoreModel, process: int, state: object) -> int:
+    """Return the round of a state. If one state of a model has a round, all must have one."""
+    if (found := model.round_of_state(process, state)) is None:
+        problem = ModelError("round_of_state() of the model must return an integer, not None")
+        raise problem.at(definition_of(model.round_of_state))
+    return found
 
 
 def first_round_of(model: AnyCoreModel) -> int | None:
@@ -79,12 +47,12 @@ def first_round_of(model: AnyCoreModel) -> int | None:
         return None
     initial = [
         pair
-        for states in ask(model.initial_states)
+        for states in model.initial_states()
         for pair in zip(model.processes, states, strict=True)
     ]
-    if all(ask(model.round_of_state, *pair) is None for pair in initial):
+    if all(model.round_of_state(*pair) is None for pair in initial):
         return None
-    return max(ask_integer(model, "round_of_state", *pair) for pair in initial)
+    return max(round_of(model, *pair) for pair in initial)
 
 
 def outcomes_of(

@@ -10,7 +10,6 @@ from model_check.core.errors import ModelError, definition_of
 from model_check.core.kernel import lib
 from model_check.core.model import AnyCoreModel, AnyOutcome
 from model_check.core.model_calls import (
-    actions_of,
     initial_facts_of,
     outcomes_of,
     reject_incomparable,
@@ -69,7 +68,7 @@ class Steps:
 
     def actions(self, p: int, state: object) -> list[Any]:
         """Return the actions that the process at a position may take."""
-        return actions_of(self.model, self.processes[p], state)
+        return [*self.model.actions(self.processes[p], state)]
 
     def call_of(self, p: int, state: object, source: int | None, event: object) -> tuple[Any, ...]:
         """Return the method of the model that takes a step, and its arguments."""

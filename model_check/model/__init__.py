@@ -2,7 +2,7 @@
 
 ``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
 ``diagram_style`` what diagrams show. ``omission`` describes what a check leaves out.
-``method_validation`` validates what the methods of a user's model return. The quantifiers and
+``guard`` validates what the methods of a user's model return. The quantifiers and
 properties are those of the core.
 """
 

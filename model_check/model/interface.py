@@ -15,7 +15,7 @@ from model_check.core.model import Action, CoreModel, Fact, Message, Outcome, St
 from model_check.core.properties import Sent
 from model_check.core.values import names_in, show
 from model_check.model.diagram_style import Look
-from model_check.model.method_validation import guard
+from model_check.model.main_module import register_main_module
 from model_check.model.omission import Omission
 from model_check.model.temporal import Goal
 
@@ -70,8 +70,8 @@ class Model(CoreModel[State, Message, Action, Fact]):
         owner = next(kind for kind in cls.__mro__ if "name" in vars(kind))
         if owner is Model or vars(owner)["name"] == owner.__name__:
             cls.name = cls.__name__
-        if not cls.__module__.startswith("model_check."):
-            guard(cls)
+        if cls.__module__ == "__main__":
+            register_main_module()
 
     # Channels, and bounds on the whole state.
 

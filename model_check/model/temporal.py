@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from model_check.core.errors import FAULTS, ModelError, in_one_line
+from model_check.core.errors import ModelError, ask
 from model_check.core.properties import AllFacts, AllMessages, AllStates, Quantifier, Sent, truth
 
 T = TypeVar("T")
@@ -47,10 +47,7 @@ class Goal:
 
     def ask(self, function: Callable[..., T], *arguments: object) -> T:
         """Call one of the goal's functions, and convert any exception to a ``ModelError``."""
-        try:
-            return function(*arguments)
-        except FAULTS as error:
-            raise ModelError(f"goal {self.name}: {in_one_line(error)}") from error
+        return ask(f"goal {self.name}:", function, *arguments)
 
     def permits(self, action: object) -> bool:
         """Return whether an action may be taken on the way to the goal."""

@@ -12,10 +12,10 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from model_check.core.model_calls import actions_of
 from model_check.diagnostics.validation import reject_unknown_names
 from model_check.diagnostics.watchdog import watchdog
 from model_check.model import AnyModel, AnyStep, Property, Witness
+from model_check.model.guard import guarded
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
@@ -68,7 +68,7 @@ def _any_steps(path: Stepper, rng: random.Random) -> list[TraceStep]:
     if inbox and rng.random() < DELIVERIES:
         # Half of the time prefer a recent message, since old ones rarely have an effect.
         return path.steps_of(process, *rng.choice(inbox[-RECENT:] if rng.random() < 0.5 else inbox))
-    offered = actions_of(model, process, path.state_of(process))
+    offered = model.actions(process, path.state_of(process))
     weights = [model.weight(action) for action in offered]
     return path.steps_of(process, None, rng.choices(offered, weights)[0]) if offered else []
 
@@ -78,7 +78,7 @@ def simulate(
     model: AnyModel, *, runs: int, depth: int, seed: int, only: Iterable[str] = ()
 ) -> Simulation:
     """Take ``runs`` random walks of up to ``depth`` steps; stop at the first violation."""
-    named = set(only)
+    model, named = guarded(model), set(only)
     reject_unknown_names(named, model.properties())
     properties, witnesses = properties_to_check(model, named), model.witnesses()
     steps = moves = walks = 0

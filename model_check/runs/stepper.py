@@ -14,7 +14,7 @@ from model_check.channels.deadlock import (
 )
 from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
-from model_check.core.model_calls import actions_of, initial_facts_of
+from model_check.core.model_calls import initial_facts_of
 from model_check.core.properties import (
     NO_EXCEPTION,
     AllMessages,
@@ -108,7 +108,7 @@ class Stepper:
             self.model.processes, self.states, self._known, strict=True
         ):
             if None not in known:
-                offered = actions_of(self.model, process, state)
+                offered = self.model.actions(process, state)
                 known[None] = [
                     s for action in offered for s in self.steps_of(process, None, action)
                 ]
@@ -124,7 +124,7 @@ class Stepper:
     def again(self, step: TraceStep) -> TraceStep | None:
         """Return this run's version of a step of another run, or ``None`` if it is disabled."""
         if step.source is None:
-            offered = actions_of(self.model, step.process, self.state_of(step.process))
+            offered = self.model.actions(step.process, self.state_of(step.process))
             is_possible = among(step.action, offered)
         else:
             is_possible = self.network.may_arrive(step.source, step.process, step.message)

@@ -17,7 +17,6 @@ from model_check.channels.deadlock import checks_deadlock
 from model_check.channels.network import (
     Numbers,
     arrivals,
-    channel_of,
     initial_messages,
     listed,
     losses,
@@ -64,7 +63,7 @@ class Graph(Native):
         self.processes = tuple(model.processes)
         self.steps = LabelledSteps(model, with_facts=with_facts)
         links = product(self.processes, repeat=2)
-        every = (channel_of(model, *link) if link[0] != link[1] else Channel() for link in links)
+        every = (model.channel(*link) if link[0] != link[1] else Channel() for link in links)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
         """Indexed by the positions of source and target."""
         self._loses = [

@@ -4,13 +4,26 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from dataclasses import dataclass
 from itertools import count
 
 import pytest
 
-from model_check import AnyFact, AnyState, Goal, Limits, Model, ModelError, Outcome, Property, check
+from model_check import (
+    AnyFact,
+    AnyState,
+    Goal,
+    Limits,
+    Model,
+    ModelError,
+    Outcome,
+    Property,
+    Threads,
+    check,
+)
 from model_check.core.errors import CheckerFault
 from model_check.diagrams.page import page_of
+from model_check.model.guard import METHODS
 from model_check.reporting.trace import as_json
 from model_check.runs.stepper import Stepper
 from tests.support.checker.imports import simulate
@@ -73,6 +86,44 @@ def test_a_helper_may_shadow_a_model_method_that_the_checker_does_not_call():
             return self.weight("up", "down") if 0 <= state < 2 else []
 
     assert check(Loaded()).exit_code == 0
+
+
+def test_every_method_of_the_interface_is_guarded():
+    methods = {n for n in dir(Threads) if callable(getattr(Threads, n)) and n[0] != "_"}
+    assert methods - {"sampled_under_symmetry"} == METHODS.keys()
+
+
+@dataclass(frozen=True, slots=True)
+class WithSlots(TwoCounters):
+    """A frozen model, whose attribute is not in its dictionary."""
+
+    processes: tuple = (0, 1)
+
+
+class Delegating(TwoCounters):
+    """A wrapper, which ``copy`` cannot copy."""
+
+    def __init__(self):
+        self.inner = TwoCounters()
+
+    def __getattr__(self, name):
+        return getattr(self.inner, name)
+
+
+@pytest.mark.parametrize("kind", [TwoCounters, WithSlots, Delegating])
+def test_a_check_leaves_the_model_as_it_is_and_returns_it(kind):
+    model = kind()
+    before = dict(vars(model))
+    found = check(model)
+    assert (found.result, found.model is model, vars(model)) == ("violated", True, before)
+
+
+def test_an_exception_in_a_generator_names_the_method():
+    def actions(self, process, state):
+        yield 1 + "up"
+
+    with pytest.raises(ModelError, match=r"actions\(\) of the model raised TypeError"):
+        check(changed(actions=actions))
 
 
 def test_a_huge_integer_is_printed_in_hexadecimal():

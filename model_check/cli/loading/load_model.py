@@ -11,8 +11,9 @@ from model_check.cli.loading.model_imports import read
 from model_check.cli.loading.model_parameters import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.usage import UsageError
-from model_check.diagnostics.validation import validate_model
+from model_check.diagnostics.validation import validated
 from model_check.model import AnyModel, Model
+from model_check.model.guard import guarded
 
 
 def load_model(location: str, settings: Sequence[str]) -> AnyModel:
@@ -42,8 +43,7 @@ def load_model(location: str, settings: Sequence[str]) -> AnyModel:
         raise UsageError(f"--model {location}: {missing}; {hint}")
     if not isinstance(model, Model):
         raise UsageError(f"--model {location}: {name} is not a model_check.Model")
-    validate_model(model)
-    return model
+    return validated(model)
 
 
 def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
@@ -66,7 +66,7 @@ def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> An
     model = found(**arguments) if is_factory else found
     if settings and isinstance(model, Model):
         values = ", ".join(f"{name}={value!r}" for name, value in parsed.items())
-        described = f"{model.description()}, {values}"
+        described = f"{guarded(model).description()}, {values}"
         model.description = lambda: described  # type: ignore[method-assign]
     return model
 
