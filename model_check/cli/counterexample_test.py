@@ -8,7 +8,13 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from model_check.cli.common_flags import add_bounds, add_model_flags, add_refinement, parse
+from model_check.cli.common_flags import (
+    ModelOptions,
+    add_bounds,
+    add_model_flags,
+    add_refinement,
+    parse,
+)
 from model_check.cli.select_model import select_model
 from model_check.diagnostics.usage import Parser
 from model_check.explorer.scenarios import BadScenario, Playback
@@ -55,7 +61,7 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     ``flags`` describe the model as on the command line. The run is tried from each initial state,
     and ends before the first step that is no longer enabled.
     """
-    model = select_model(parse(_flags, shlex.split(flags))).model
+    model = select_model(parse(ModelOptions, _flags, shlex.split(flags))).model
     paths = [Stepper(model, initial) for initial in model.initial_states()]
     for playback in map(Playback, paths):
         with suppress(BadScenario):
@@ -69,5 +75,4 @@ def _flags(*, bounds: bool = True) -> Parser:
         add_bounds(parser)
     add_model_flags(parser)
     add_refinement(parser)
-    parser.set_defaults(property=[])
     return parser

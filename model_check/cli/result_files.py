@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
 import json
 import shlex
+from collections.abc import Sequence
 from pathlib import Path
 from textwrap import indent
 
+from model_check.cli.common_flags import ModelOptions
 from model_check.reporting.trace import Trace
 
 
@@ -16,9 +17,11 @@ def save_json(content: object, path: str) -> None:
     Path(path).write_text(json.dumps(content, indent=2) + "\n", encoding="utf-8")
 
 
-def save_trace(trace: Trace | None, options: argparse.Namespace, subject: list[str]) -> None:
+def save_trace(
+    trace: Trace | None, path: Path, options: ModelOptions, subject: Sequence[str]
+) -> None:
     """Write the counterexample to ``--trace``, or a placeholder if there is none."""
-    path, kind = Path(options.trace), Path(options.trace).suffix.lower()
+    kind = path.suffix.lower()
     if trace is None:
         placeholders = {".json": '{"violated": null, "steps": []}', ".py": "# no counterexample"}
         path.write_text(placeholders.get(kind, "no counterexample") + "\n", encoding="utf-8")

@@ -52,3 +52,8 @@ def switch(group: Any, name: str, help_text: str, *, default: bool | None = Fals
 def repeatable(group: Any, name: str, value: str, help_text: str) -> None:
     """Add a flag that can be repeated."""
     group.add_argument(name, action="append", default=[], metavar=value, help=help_text)
+
+
+def flag_of(name: str) -> str:
+    """Return the flag whose value has this name."""
+    return f"--{name.replace('_', '-')}"

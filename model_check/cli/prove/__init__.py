@@ -1,6 +1,6 @@
 """``python -m model_check prove``.
 
-``command`` has the flags, and chooses a prover. Each prover ends with a ``report``.
+``command`` chooses a prover by its ``flags``. Each prover ends with a ``report``.
 
 * ``protocol``              the inductive invariant of the abstract protocol
 * ``code``                  ``--code``: ``spec`` refines that protocol

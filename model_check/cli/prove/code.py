@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections import Counter
 from collections.abc import Sequence
@@ -10,6 +9,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from textwrap import fill
 
+from model_check.cli.prove.flags import Options
 from model_check.cli.prove.report import Report
 from model_check.cli.raft.advice import command
 from model_check.diagnostics.usage import UsageError
@@ -33,7 +33,7 @@ from model_check.raft.proof.symbolic.prove_refinement import (
 )
 from model_check.raft.proof.symbolic.scope import FIXED, LIMITS
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
-from spec.options import Options
+from spec.options import Options as RuleOptions
 from spec.properties.base import Tier
 
 MAX_SHOWN_PATHS = 2
@@ -52,7 +52,7 @@ EVIDENCE = {
 }
 
 
-def subject_of(options: argparse.Namespace) -> Subject:
+def subject_of(options: Options) -> Subject:
     """Return the rules and the solver that the flags select."""
     return Subject(
         profile=options.profile or "server",
@@ -203,8 +203,8 @@ def untried(found: Sequence[Found]) -> list[str]:
 def options_of(subject: Subject) -> dict[str, object]:
     """Return the value of each option in the proof; ``"any"`` if it is symbolic."""
     if subject.profile in PROFILES:
-        return {name: getattr(PROFILES[subject.profile], name) for name in declared(Options)}
-    return {name: FIXED.get((Options, name), "any") for name in declared(Options)}
+        return {name: getattr(PROFILES[subject.profile], name) for name in declared(RuleOptions)}
+    return {name: FIXED.get((RuleOptions, name), "any") for name in declared(RuleOptions)}
 
 
 def json_fields(subject: Subject, found: Sequence[Found]) -> dict[str, object]:

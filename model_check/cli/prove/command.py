@@ -1,20 +1,22 @@
-"""``python -m model_check prove``: its flags, and the choice of a prover."""
+"""``python -m model_check prove``: the choice of a prover."""
 
 from __future__ import annotations
 
-import argparse
 import importlib.util
 from collections.abc import Callable
 
-from model_check.cli.common_flags import require_writable, seconds
+from model_check.cli.common_flags import ModelOptions, require_writable
 from model_check.cli.prove import protocol
 from model_check.cli.prove.evaluate_lemmas import run_states
+from model_check.cli.prove.flags import Options, flags
 from model_check.cli.prove.report import is_brief
 from model_check.cli.raft.models import mutant_of
 from model_check.diagnostics.suggestions import choices_for
-from model_check.diagnostics.usage import Parser, UsageError, integer, repeatable, switch
+from model_check.diagnostics.usage import UsageError
 from model_check.raft.proof.prover import Solver, exporting, with_cvc5, with_z3
 from model_check.reporting.result import EXIT_OK
+
+__all__ = ["Options", "flags", "run"]
 
 SOLVERS: dict[str, Callable[[int, float], Solver]] = {"z3": with_z3, "cvc5": with_cvc5}
 ONLY_FOR_SAFETY = ("code", "theory", "list", "states", "details", "mutants", "profile")
@@ -29,90 +31,13 @@ REFUSED = {
 """For the flags that choose a prover, those that cannot be combined with them."""
 
 
-def flags() -> argparse.ArgumentParser:
-    parser = Parser(
-        prog="python -m model_check prove",
-        description="Prove that Raft is safe for any number of servers, terms and log entries, "
-        "by an inductive invariant of the abstract protocol in model_check/raft/proof. "
-        "Each pair of a lemma and an action is one SMT query. "
-        "--code proves that spec refines that protocol.",
-        epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 an obligation is "
-        "undecided, 2 invalid usage",
-    )
-    repeatable(parser, "--theory", "NAME", "prove only this theory (repeatable)")
-    repeatable(
-        parser,
-        "--only",
-        "TEXT",
-        "prove only obligations whose name, theory/lemma/action, contains TEXT (repeatable)",
-    )
-    parser.add_argument(
-        "--solver", choices=["z3", "cvc5"], default="z3", help="SMT solver (default z3)"
-    )
-    parser.add_argument(
-        "--seed", type=integer(0), default=0, metavar="S", help="the solver's random seed"
-    )
-    parser.add_argument(
-        "--limit",
-        type=seconds,
-        default=60.0,
-        metavar="S",
-        help="resource limit per query, in seconds on an idle machine (default 60)",
-    )
-    switch(
-        parser,
-        "--mutants",
-        "delete each guard and lemma in turn, and print which obligation fails; with --code, "
-        "apply each mutant to the rules instead",
-    )
-    switch(parser, "--list", "list the lemmas and their statements")
-    switch(
-        parser,
-        "--states",
-        "evaluate the lemmas in concrete states of spec: exhaustively for small clusters, and on "
-        "random walks for larger ones",
-    )
-    code = parser.add_argument_group("refinement proof of spec")
-    switch(
-        code,
-        "--code",
-        "prove by symbolic execution that spec refines the abstract protocol, for any server and "
-        "event; --only then names an event or a function of spec",
-    )
-    code.add_argument(
-        "--profile",
-        choices=["server", "paper", "any"],
-        help="the Raft options to assume (default server); any: every combination",
-    )
-    code.add_argument(
-        "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
-    )
-    more = parser.add_argument_group("theorems beyond safety")
-    switch(
-        more,
-        "--timing",
-        "prove time bounds for elections and commits, by symbolic execution of spec; takes "
-        "--mutant, and --only with an event",
-    )
-    switch(
-        more,
-        "--sessions",
-        "prove that the server's session table executes each request at most once",
-    )
-    parser.add_argument("--export", metavar="DIR", help="only write the queries, as SMT-LIB")
-    parser.add_argument("--json", metavar="FILE", help="write the result as JSON")
-    switch(parser, "--details", "also print a table of lemmas and actions")
-    switch(parser, "--quiet", "print only the verdict")
-    return parser
-
-
-def run(options: argparse.Namespace) -> int:
+def run(options: Options) -> int:
     """Run what the flags request, and return the exit code."""
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
         raise UsageError("--solver cvc5: cvc5 is not installed; run: pip install cvc5")
     require_writable(options.json)
     _check_combination(options)
-    mutant_of(options)  # reports an unknown mutant before any work is done
+    mutant_of(ModelOptions(mutant=options.mutant))  # reports an unknown one before any work
     try:
         return _dispatch(options)
     except OSError as error:
@@ -121,7 +46,7 @@ def run(options: argparse.Namespace) -> int:
         raise UsageError(f"--export {options.export}: {error.strerror}") from None
 
 
-def _check_combination(options: argparse.Namespace) -> None:
+def _check_combination(options: Options) -> None:
     """Raise ``UsageError`` for a flag that the chosen prover does not take."""
     for chosen, refused in REFUSED.items():
         is_chosen = all(getattr(options, flag) for flag in chosen)
@@ -136,7 +61,7 @@ def _check_combination(options: argparse.Namespace) -> None:
             raise UsageError(f"unknown theory {name!r}: {choices_for(name, protocol.THEORY_NAMES)}")
 
 
-def _dispatch(options: argparse.Namespace) -> int:
+def _dispatch(options: Options) -> int:
     """Run the chosen prover. The symbolic ones are slow to load, so import only that one."""
     solver = SOLVERS[options.solver](options.seed, options.limit)
     solve = exporting(options.export) if options.export else solver

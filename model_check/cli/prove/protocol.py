@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 from string import ascii_lowercase
 
+from model_check.cli.prove.flags import Options
 from model_check.cli.prove.report import Report, is_brief
 from model_check.cli.report import StatusLine
 from model_check.diagnostics.usage import UsageError
@@ -46,7 +46,7 @@ def selected(theory: str, only: Sequence[str]) -> list[Obligation]:
     return [o for o in all_ if all(part in o.name for part in only)]
 
 
-def run(options: argparse.Namespace, solve: Solver) -> Report:
+def run(options: Options, solve: Solver) -> Report:
     """Try the selected obligations, and print a line for each theory."""
     chosen = {name: selected(name, options.only) for name in options.theory or THEORY_NAMES}
     if not any(chosen.values()):
@@ -167,7 +167,7 @@ def first_unproved(theory: Theory, action: str | None, solve: Solver) -> str | N
     return next((f"{o.lemma}, {o.action}" for o in lost), None)
 
 
-def run_mutants(options: argparse.Namespace, solve: Solver) -> int:
+def run_mutants(options: Options, solve: Solver) -> int:
     """Delete each guard and lemma in turn, and print the obligation that then fails.
 
     Every deletion must break one. Each query has ample time, so that none fails merely because the

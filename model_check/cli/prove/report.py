@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from textwrap import fill
 
+from model_check.cli.prove.flags import Options
 from model_check.cli.result_files import save_json
 from model_check.raft.proof.prover import Status, solver_version
 from model_check.raft.proof.symbolic.scope import Limit
@@ -42,7 +42,7 @@ class Report:
             return EXIT_VIOLATED
         return EXIT_STOPPED if "unknown" in self.statuses else EXIT_OK
 
-    def publish(self, options: argparse.Namespace) -> int:
+    def publish(self, options: Options) -> int:
         """Print the report, write the JSON if it is wanted, and return the exit code."""
         scope = self._scope(brief=is_brief(options))
         print(*scope, *self.explanation, self._verdict(options), sep="\n")
@@ -63,7 +63,7 @@ class Report:
             lines += [f"  {each.name}: {each.statement}" for each in self.limits]
         return [fill(line, 100, subsequent_indent="    ", break_on_hyphens=False) for line in lines]
 
-    def _verdict(self, options: argparse.Namespace) -> str:
+    def _verdict(self, options: Options) -> str:
         if options.export:
             written = f"the queries of {self.exported} are written to {options.export}"
             return "; ".join([written, "every answer must be unsat", *self.remarks])
@@ -72,6 +72,6 @@ class Report:
         return "; ".join([f"{self.proved} {how}, {cost}", *self.remarks])
 
 
-def is_brief(options: argparse.Namespace) -> bool:
+def is_brief(options: Options) -> bool:
     """Return whether to print only failures and the verdict. An export has no more to show."""
     return bool(options.quiet or options.export)

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 
+from model_check.cli.prove.flags import Options
 from model_check.cli.prove.report import Report
 from model_check.cli.prove.theorems import Verdict, conclude
 from model_check.raft.proof.prover import Solver
 from model_check.raft.proof.sessions.at_most_once import LIMITS, NAME, STATEMENT, Explored, explore
 
 
-def run(options: argparse.Namespace, solve: Solver) -> Report:
+def run(options: Options, solve: Solver) -> Report:
     """Prove the theorem of the server's session table."""
     begun, explored = time.process_time(), explore()
     verdict = verdict_of(explored, solve)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from textwrap import fill, indent
 
+from model_check.cli.prove.flags import Options
 from model_check.cli.prove.report import Report, is_brief
 from model_check.raft.proof.prover import Obligation, Status
 from model_check.raft.proof.symbolic.scope import Limit
@@ -65,7 +65,7 @@ class Verdict:
 
 def conclude(
     verdicts: Sequence[Verdict],
-    options: argparse.Namespace,
+    options: Options,
     *,
     limits: Sequence[Limit],
     paths: int,

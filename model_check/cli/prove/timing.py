@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import argparse
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from model_check.cli.prove import code as prove_code
+from model_check.cli.prove.flags import Options
 from model_check.cli.prove.report import Report, is_brief
 from model_check.cli.prove.theorems import Verdict, conclude
 from model_check.diagnostics.usage import UsageError
@@ -19,7 +19,7 @@ from model_check.raft.proof.timing.small_models import why_no_model
 from model_check.raft.proof.timing.theorem import Theorem
 
 
-def run(options: argparse.Namespace, solve: Solver) -> Report:
+def run(options: Options, solve: Solver) -> Report:
     """Prove the steps of ``spec`` and then the theorems."""
     for name in options.only:
         if name not in TARGETS:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from model_check.cli.common_flags import require_writable
@@ -32,6 +33,15 @@ See docs/raft/your-raft.md in the source repository.
 """
 
 
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """The values of the flags."""
+
+    files: list[str]
+    rules: bool
+    json: str | None
+
+
 def flags() -> argparse.ArgumentParser:
     parser = Parser(
         prog="python -m model_check check-trace",
@@ -49,7 +59,7 @@ def flags() -> argparse.ArgumentParser:
 
 
 @gc_disabled()
-def run(options: argparse.Namespace) -> int:
+def run(options: Options) -> int:
     """Check the files, print the result, and return the exit code."""
     if options.json and _is_trace(options.json):
         raise UsageError(f"--json would overwrite the trace {options.json}: name another file")

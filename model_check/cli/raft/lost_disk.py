@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import argparse
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
 from model_check.checker import check
+from model_check.cli.check_flags import Options
 from model_check.cli.report import SCHEMA_VERSION, scope_json, summary, to_json
 from model_check.cli.result_files import save_json
 from model_check.diagnostics.usage import UsageError
@@ -22,9 +22,7 @@ SINGLE_SEARCH_FLAGS = ("after", "checkpoint", "resume", "cluster", "shards", "tr
 """Flags that need a ``--scenario``."""
 
 
-def run_scenarios(
-    models: Sequence[LostDiskModel], options: argparse.Namespace, workers: int
-) -> int:
+def run_scenarios(models: Sequence[LostDiskModel], options: Options, workers: int) -> int:
     """Explore the models until one fails, and return the exit code of the last."""
     for flag in SINGLE_SEARCH_FLAGS:
         if getattr(options, flag) not in (None, []):
@@ -50,7 +48,7 @@ def run_scenarios(
 
 @gc_disabled()
 def _explore(
-    model: LostDiskModel, options: argparse.Namespace, workers: int, earlier: Sequence[Result]
+    model: LostDiskModel, options: Options, workers: int, earlier: Sequence[Result]
 ) -> Result:
     """Explore one scenario. All scenarios share the limits on states and time."""
     if not options.quiet:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import argparse
-from collections.abc import Sequence
+import shlex
 from typing import TYPE_CHECKING
 
+from model_check.cli.common_flags import ModelOptions
 from model_check.diagnostics.suggestions import choices_for
 from model_check.diagnostics.usage import Parser, UsageError
 from model_check.model import AnyStep, Property
-from model_check.raft.bounds.flags import add_bounds, merge_flags, scenarios_of, setup_of
+from model_check.raft.bounds.flags import BoundFlags, add_bounds, scenarios_of, setup_of
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.properties import of_steps
 from model_check.raft.model.property_tiers import TIERS, with_tiers_expanded
@@ -22,29 +22,26 @@ if TYPE_CHECKING:
     from model_check.raft.mutants import Mutant
 
 
-def raft_parser() -> Parser:
-    """Return a parser of the flags that describe Raft: bounds, features and a mutant."""
-    parser = Parser(add_help=False)
+def options_of(setup: str, *, ignores_others: bool = False) -> ModelOptions:
+    """Parse the flags of a saved run: bounds, features and a mutant."""
+    parser, words = Parser(add_help=False), shlex.split(setup)
     add_bounds(parser)
     parser.add_argument("--mutant")
-    parser.set_defaults(refinement=False, set=[], model=None, property=[])
-    return parser
+    values = vars(parser.parse_known_args(words)[0] if ignores_others else parser.parse_args(words))
+    return ModelOptions(mutant=values.pop("mutant"), bounds=BoundFlags(**values))
 
 
-def model_arguments(given: Sequence[str]) -> list[str]:
-    """Return the arguments that ``raft_parser`` accepts, with their values."""
-    flags = {name: action for action in raft_parser()._actions for name in action.option_strings}
-    found, rest = list[str](), iter(given)
-    for argument in rest:
-        name, equals, _ = argument.partition("=")
-        if name in flags:
-            found.append(argument)
-            if not equals and flags[name].nargs != 0:
-                found.append(next(rest))
-    return found
+def given_bounds(options: ModelOptions) -> BoundFlags:
+    return options.bounds or BoundFlags()
 
 
-def mutant_of(options: argparse.Namespace) -> Mutant | None:
+def bounds_of(options: ModelOptions) -> BoundFlags:
+    """Return the given bounds, and those of the mutant where they leave something open."""
+    mutant = mutant_of(options)
+    return mutant.flags | given_bounds(options) if mutant else given_bounds(options)
+
+
+def mutant_of(options: ModelOptions) -> Mutant | None:
     """Return the mutant that ``--mutant`` names, if any."""
     if options.mutant is None:
         return None
@@ -53,10 +50,10 @@ def mutant_of(options: argparse.Namespace) -> Mutant | None:
     mutant = find(options.mutant)
     if mutant.not_in_spec:
         raise UsageError(f"mutant {mutant.name} cannot be run: {mutant.not_in_spec}")
-    return mutant.at_its_harm() if getattr(options, "harm", False) else mutant
+    return mutant.at_its_harm() if options.harm else mutant
 
 
-def rules_of(options: argparse.Namespace, edits: str = "") -> tuple[Rules, str]:
+def rules_of(options: ModelOptions, edits: str = "") -> tuple[Rules, str]:
     """Return the rules to check, and how they were changed: by a mutant, or by these ``edits``."""
     mutant = mutant_of(options)
     if mutant is None:
@@ -67,13 +64,13 @@ def rules_of(options: argparse.Namespace, edits: str = "") -> tuple[Rules, str]:
 
 
 def raft_model(
-    options: argparse.Namespace, *, reduced: bool, early_timeouts: bool, edits: str = ""
+    options: ModelOptions, *, reduced: bool, early_timeouts: bool, edits: str = ""
 ) -> RaftModel:
     """Build Raft from the flags. A mutant defaults to the smallest bounds that show it."""
     if options.set:
         raise UsageError("--set needs --model; configure Raft with flags such as --servers")
     mutant = mutant_of(options)
-    setup = setup_of(merge_flags(mutant.flags, options) if mutant else options)
+    setup = setup_of(bounds_of(options))
     rules, bug = rules_of(options, edits)
     return RaftModel(
         setup if reduced else setup.unreduced(),
@@ -85,10 +82,10 @@ def raft_model(
     )
 
 
-def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
+def lost_disk_models(options: ModelOptions) -> list[LostDiskModel]:
     """Return a model for each scenario that the flags or their mutant select, if any."""
     mutant = mutant_of(options)
-    scenarios = scenarios_of(merge_flags(mutant.flags, options) if mutant else options)
+    scenarios = scenarios_of(bounds_of(options))
     if not scenarios:
         return []
     from model_check.raft.lost_disk.model import LostDiskModel
@@ -106,7 +103,7 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
     return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
 
 
-def selected(options: argparse.Namespace, model: RaftModel) -> list[str]:
+def selected(options: ModelOptions, model: RaftModel) -> list[str]:
     """Return the property names that ``--property`` selects; ``safety`` etc. are expanded."""
     if not options.property:
         return []

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 from pathlib import Path
 
 from model_check.cli.report import StatusLine, replay_verdict
@@ -13,7 +12,7 @@ from model_check.raft.replay.run import ReplayResult, last_steps, replay
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 
-def replay_records(options: argparse.Namespace) -> int:
+def replay_records(directories: list[Path], trace: str | None) -> int:
     """Replay the records, print the result, and return the exit code."""
     line = StatusLine()
 
@@ -21,12 +20,12 @@ def replay_records(options: argparse.Namespace) -> int:
         if line.is_due():
             line.show(f"{events:,} events")
 
-    found = replay(options.directories, report)
+    found = replay(directories, report)
     line.close()
     print(summary(found))
-    if options.trace:
-        path = found.path or last_steps(options.directories)
-        write(path.trace(), Path(options.trace))
+    if trace:
+        path = found.path or last_steps(directories)
+        write(path.trace(), Path(trace))
     if found.unexplained or found.violation or found.observed:
         return EXIT_VIOLATED
     return EXIT_STOPPED if found.diverges else EXIT_OK

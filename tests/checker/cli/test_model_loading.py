@@ -11,7 +11,8 @@ import pytest
 
 from model_check import rerun
 from model_check.cli.command_line import main
-from model_check.cli.explore import explorer_of, flags
+from model_check.cli.common_flags import parse
+from model_check.cli.explore import Options, explorer_of, flags
 from model_check.cli.loading.model_imports import is_edited
 from model_check.explorer.page_data import ReloadingExplorer
 
@@ -104,7 +105,7 @@ def test_a_model_may_be_run_as_a_program(write, place, command, message):
 
 def test_the_explorer_reloads_an_edited_imported_file(write):
     write(inside="import rules")
-    options = flags().parse_args(["--model", "town.py"])
+    options = parse(Options, flags, ["--model", "town.py"])
     page = ReloadingExplorer(is_edited, lambda: explorer_of(options))
     assert len(page.answer({"path": "0"})["violated"]) == 1
     rules = Path("rules.py").read_text()

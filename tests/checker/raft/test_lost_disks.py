@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from model_check import Reductions, check
-from model_check.cli import check as check_command
 from model_check.cli.command_line import main
 from model_check.raft.bounds import flags
 from model_check.raft.lost_disk.driver import Driver, Rules
@@ -135,4 +134,4 @@ def test_flags_that_do_not_apply_are_refused(arguments: str, error: str, capsys:
 
 
 def test_with_all_does_not_include_lost_disks() -> None:
-    assert not flags.scenarios_of(check_command.flags().parse_args(["--with", "all"]))
+    assert not flags.scenarios_of(flags.parse("--with all"))
