@@ -97,6 +97,7 @@ class ClusterTime:
         gain_ms = leader.raft.time.now_ms() - self._loop.true_ms() - began_ms
         leader.speed, leader.drifts = 1.0, leader.drifts + 1
         assert gain_ms <= TOLERANCE_MS, f"one fast clock advances the cluster's: by {gain_ms} ms"
+        _check_jump_is_ignored(leader)
 
     async def check_corrected(self, node: ServerNode) -> None:
         """Check that a healed cluster sets its clock back if all wall clocks were set back."""
@@ -110,3 +111,13 @@ class ClusterTime:
                 break
             assert self._loop.now < deadline, f"the cluster clock stays ahead: by {ahead_ms} ms"
             await asyncio.sleep(0.5)
+
+
+def _check_jump_is_ignored(node: ServerNode) -> None:
+    """Let a member see its wall clock an hour ahead, before the others could outvote it."""
+    before_ms = node.raft.time.now_ms()
+    node.clock_offset_ms += 3_600_000
+    node.raft.time.is_checked()  # as for each request
+    node.clock_offset_ms -= 3_600_000
+    gain_ms = node.raft.time.now_ms() - before_ms
+    assert gain_ms <= TOLERANCE_MS, f"the cluster clock follows one wall clock: by {gain_ms} ms"

@@ -50,7 +50,7 @@ class Setup:
         if "store.quota" in limits and "large values" not in clients:
             clients.append("large values")  # small ones would never reach it
         long = {name: 2 * LONG_ENDINGS.count(name) / len(LONG_ENDINGS) for name in LONG_ENDINGS}
-        shares = SHORT_ENDINGS | long | {BLACKOUT: 0.7}
+        shares = SHORT_ENDINGS | long | {BLACKOUT: 0.7, "fsync fails": 0.3}
         endings = [name for name in shares if random.random() < shares[name]]
         setup = cls(deployment, limits, clients, endings)
         return setup.keeping_all_keys() if LOCKS in clients else setup

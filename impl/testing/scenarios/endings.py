@@ -80,6 +80,10 @@ async def _run(system: System, ending: str, random: Random) -> None:
             await availability.fail_one_follower(system, fault, 0.1, system.seed)
         case "leader fails":
             await availability.fail_leader_or_quorum(system, random)
+        case "fsync fails":
+            async with system.injector.during("bad_disk", node, random):
+                await system.traffic.burst(system.node("leader"), 3)
+                await asyncio.sleep(ELECTION_S)
         case "disk lost without a quorum":
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
