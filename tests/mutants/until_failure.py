@@ -1,4 +1,4 @@
-"""Run a state machine's examples for some CPU seconds, unshrunk: ``MACHINE SEED SECONDS``.
+"""Run a state machine's examples until one fails, unshrunk: ``MACHINE SEED EXAMPLES SECONDS``.
 
 The machine "store" runs those of ``python -m impl.testing --seed SEED``. The machine "library" is
 the generated test of an example's object.
@@ -47,12 +47,13 @@ class EndsAtFirstFailure(RuleBasedStateMachine):
 
 
 if __name__ == "__main__":
-    name, first_seed, limit_s = sys.argv[1], *map(int, sys.argv[2:])
+    name, first_seed, examples = sys.argv[1], *map(int, sys.argv[2:4])
+    limit_s = float(sys.argv[4])
     base = StoreMachine if name == "store" else library_machine()
     machine = type(base.__name__, (EndsAtFirstFailure, base), {})
     signal.signal(signal.SIGPROF, lambda *_: end("found", "an example does not end"))
     for seed in count(first_seed):
-        if time.process_time() > limit_s:
+        if seed - first_seed == examples or time.process_time() > limit_s:
             end("survived", f"{seed - first_seed} examples")
         signal.setitimer(signal.ITIMER_PROF, HANG_S)
         check(machine, examples=1, seed=seed)
