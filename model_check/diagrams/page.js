@@ -51,7 +51,8 @@ const Run = {
       item.insertAdjacentHTML("afterbegin", `<svg class="run" viewBox="-1 -11 44 22">${symbol}</svg>`);
       return item;
     });
-    byId("legend").replaceChildren(...symbols, "The outlined row took the last step.");
+    const rows = "The outlined row took the last step. Step 4+1 follows step 4, and only sends.";
+    byId("legend").replaceChildren(...symbols, `${rows} ${data.notation}`);
     this.go(at ?? data.steps.length);
   },
 

@@ -30,6 +30,7 @@ State = Any
 """The state of a process: a server, a server with its disk or its clock, or a client."""
 LEGEND = {
     r"t\d+:\d": "t1:1.3 is an entry of term 1 whose command was created in term 1 at index 3",
+    r"\d@t\d": "1@t2 is index 1, with term 2",
     r"\}&\{": "{1, 2}&{1, 3} is C_old,new, which needs majorities of both",
     r"Server\(": "omitted fields have their initial values",
 }
