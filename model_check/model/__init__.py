@@ -2,8 +2,8 @@
 
 ``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
 ``diagram_style`` what diagrams show. ``omission`` describes what a check leaves out.
-``guard`` validates what the methods of a user's model return. The quantifiers and
-properties are those of the core.
+``guard`` validates what the methods of a model return, and ``main_module`` lets a program that
+defines one be imported. The quantifiers and properties are those of the core.
 """
 
 from model_check.core.errors import ModelError
