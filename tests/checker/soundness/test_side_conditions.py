@@ -217,6 +217,15 @@ MODELS = {
             obsolete=(("x", "m"), ("y", "m")),
         ),
     ),
+    "not obsolete any more after the other of two deliveries": (
+        STAYS,
+        Small(
+            ("send", "x"),
+            {**SEND, "sent": does("done", (1, "rest"), (1, "wake"))},
+            {("x", "wake"): does("awake"), ("x", "rest"): does("y"), ("awake", "m"): does("bad")},
+            obsolete=(("x", "m"), ("y", "m")),
+        ),
+    ),
     "not obsolete any more after an action": (
         STAYS,
         Small(

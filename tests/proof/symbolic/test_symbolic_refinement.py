@@ -44,6 +44,11 @@ def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
     assert "1 of 1 events proved" in output
 
 
+@pytest.mark.long
+def test_what_is_assumed_of_an_acknowledgement_suffices_on_every_path() -> None:
+    assert first_refused(Subject("server"), ["AppendEntriesSuccess"]) is None
+
+
 def test_a_rule_is_proved_for_every_combination_of_options(capsys) -> None:
     code, output = run_proof(capsys, "--profile", "any", "--only", "StaleTerm")
     assert code == 0
