@@ -1,8 +1,7 @@
 """Check every property of ``spec`` along a recorded run.
 
 ``StepChecker`` checks the action properties, and ``StateChecker`` the invariants. A ``RunChecker``
-assumes that all earlier steps were correct, so it can start anywhere in a run and skip repeated
-steps.
+assumes that all earlier steps were correct, so it can start anywhere in a run.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ from model_check.raft.replay.history_properties import History, check_each
 from model_check.raft.replay.log_suffixes import LogViews
 from model_check.raft.replay.merge import ReplayedStep, merge_steps
 from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES
-from model_check.raft.replay.step_dedup import StepDedup
 from model_check.reporting.trace_step import Violation
 from spec.properties.catalog import PROPERTIES
 from spec.properties.history_variables import Fact
@@ -33,7 +31,6 @@ class RunChecker:
         """Start from the first recorded states, and skip the first ``verified`` steps."""
         self._steps = StepChecker()
         self._states = StateChecker(servers)
-        self._dedup = StepDedup(servers)
         self._verified = verified
 
     def violations(self, taken: ReplayedStep) -> list[Violation]:
@@ -42,19 +39,11 @@ class RunChecker:
             self._verified -= 1
             self.skip([taken])
             return []
-        form, verified = self._dedup.form(taken), self._dedup.verified
-        if form in verified:
-            self._states.skip(taken)
-            return []
-        found = self._steps.violations(taken) or self._states.violations(taken)
-        if form is not None and not found:
-            verified.add(form)
-        return found
+        return self._steps.violations(taken) or self._states.violations(taken)
 
     def skip(self, steps: Iterable[ReplayedStep]) -> None:
         """Advance over these steps without checking them."""
         for taken in merge_steps(steps):
-            self._dedup.skip(taken)
             self._states.skip(taken)
 
 

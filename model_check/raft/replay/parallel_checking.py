@@ -30,7 +30,7 @@ class BatchFailed(Exception):
 class Batches:
     """Distributes the steps of a run to forked processes, which inherit the checker's state.
 
-    The first quarter of a batch is checked here, so that the forks can skip most steps as repeats.
+    The first quarter of a batch is checked here, so that a short record needs no fork.
     """
 
     def __init__(self, checker: RunChecker) -> None:

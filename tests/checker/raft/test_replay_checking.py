@@ -6,26 +6,22 @@ eventually violates every property.
 
 from __future__ import annotations
 
-from copy import copy
 from dataclasses import fields, is_dataclass, replace
 from random import Random
 
 from model_check.core.properties import Now
 from model_check.model import AllWhere, AnyState, AnyStep
 from model_check.raft.replay.checking import StateChecker, StepChecker
-from model_check.raft.replay.merge import ReplayedStep, merge_steps
+from model_check.raft.replay.merge import ReplayedStep
 from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
-from model_check.raft.replay.step_dedup import StepDedup
 from model_check.runs.step_evaluation import violation_in_state
 from spec._util.persistent_sequence import Entries
 from spec.events import (
     ChangeMembership,
     ClientRequest,
-    DurableUpTo,
     ElectionTimeout,
     ReadRequest,
     Receive,
-    Replicate,
     Restart,
     Send,
     TakeSnapshot,
@@ -145,85 +141,6 @@ def test_replay_supports_the_quantifiers_of_every_property():
         (Committed, AllWhere),
         (Committed, AnyState, AllWhere),
     }
-
-
-class SteadyRun(Run):
-    """A run of client writes and reads with few faults."""
-
-    def isolated(self):
-        """Isolate no server."""
-
-    def event(self):
-        """Choose the next event, and the server at which it occurs."""
-        random, number = self.random, len(self.steps)
-        if random.random() < 0.01:
-            return super().event()
-        if self.network and random.random() < 0.95:
-            to, received = self.network.pop(0)
-            return self.servers[to], received
-        newest = max(server.current_term for server in self.servers.values())
-        leaders = [s for s in self.servers.values() if isinstance(s.role, Leader)]
-        leader = next((s for s in leaders if s.current_term == newest), None)
-        if leader is None:
-            return self.servers[random.choice(MEMBERS)], ElectionTimeout()
-        due = self.model.actions(leader.server_id, leader)[-1]
-        if isinstance(due, Replicate | DurableUpTo):
-            return leader, due
-        if random.random() < 0.2:
-            return leader, ReadRequest(read_id=RequestId(client_id=9, serial_number=number))
-        return leader, ClientRequest(commands=(Command(data=b"%d" % number),))
-
-
-def is_duplicate(repeats, step):
-    """Return whether the step counts as a duplicate of a verified one; ``repeats`` is unchanged."""
-    clone = copy(repeats)
-    for name in ("_servers", "_forms", "_serials", "verified"):
-        setattr(clone, name, copy(getattr(repeats, name)))
-    return clone.form(taken(step)) in clone.verified
-
-
-def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
-    """Try corrupted copies of each step; skip some steps, as if another worker checked them."""
-    monkeypatch.setattr("model_check.raft.replay.step_dedup.NEAR", 2)
-    duplicates = 0
-    for seed in range(30):
-        run, history, given = SteadyRun(seed), {}, []
-        repeats = StepDedup(run.servers)
-        for number in range(250):
-            right = run.next()
-            if number % 50 < 10:
-                history |= dict.fromkeys(facts(right.before, right.after, right.effects))
-                given.append(taken(right))
-                continue
-            for whole in merge_steps(given):
-                repeats.skip(whole)
-            given.clear()
-            for _ in range(4):
-                wrong = run.corrupted("event", "after", "after", "effects")
-                after = replace(wrong.after, server_id=right.after.server_id)
-                wrong = replace(wrong, after=after)
-                try:
-                    new = facts(wrong.before, after, wrong.effects)
-                except (AttributeError, KeyError):  # the step is too corrupt to derive its facts
-                    continue
-                if wrong != right and is_duplicate(repeats, wrong):
-                    servers = [*(run.servers | {after.server_id: after}).values()]
-                    known = [*(history | dict.fromkeys(new))]
-                    values = wrong.before, wrong.event, after, wrong.effects
-                    assert not [c.name for c in OF_STEPS if c.verdict(*values) is False]
-                    assert not any(
-                        violation_in_state(
-                            run.model,
-                            c,
-                            Now(dict(zip(run.model.processes, servers, strict=True)), known),
-                        )
-                        for c in OF_STATES
-                    )
-            form = repeats.form(taken(right))
-            duplicates += form in repeats.verified
-            repeats.verified |= {form} - {None}
-            history |= dict.fromkeys(facts(right.before, right.after, right.effects))
-    assert duplicates > 2500
 
 
 def verdicts(seed):

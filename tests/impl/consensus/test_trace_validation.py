@@ -253,11 +253,7 @@ def test_replay_names_the_violated_property(tmp_path, monkeypatch, rules, among,
     assert (found.unexplained, found.violation.property.name) == ("", broken)
 
 
-def test_late_violation_is_reported_at_the_same_event_with_and_without_deduplication(
-    tmp_path, monkeypatch
-):
-    """The earlier steps are repetitive, so most of them are not checked again."""
-
+def test_late_violation_is_reported_at_the_same_event_in_a_forked_process(tmp_path, monkeypatch):
     def breaks(options, server, event):
         return (commits_at_once if last_index(server.log) == 50 else step)(options, server, event)
 
@@ -265,9 +261,9 @@ def test_late_violation_is_reported_at_the_same_event_with_and_without_deduplica
     monkeypatch.setattr("model_check.raft.replay.merge.step", breaks)
     monkeypatch.setattr("model_check.raft.replay.recorded_cluster_model.step", breaks)
     found = replay([tmp_path])
-    monkeypatch.setattr("model_check.raft.replay.step_dedup.NEAR", 1000)  # disables deduplication
-    slowly = replay([tmp_path])
-    assert (found.events, found.violation) == (slowly.events, slowly.violation)
+    monkeypatch.setattr("model_check.raft.replay.parallel_checking.BATCH", 40)
+    forked = replay([tmp_path])
+    assert (found.events, found.violation) == (forked.events, forked.violation)
     assert found.violation.property.name == "state_machine_can_follow"
 
 
