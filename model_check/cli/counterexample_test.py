@@ -11,7 +11,6 @@ from contextlib import suppress
 from model_check.cli.common_flags import (
     ModelOptions,
     add_bounds,
-    add_model_flags,
     add_refinement,
     parse,
 )
@@ -73,6 +72,6 @@ def _flags(*, bounds: bool = True) -> Parser:
     parser = Parser(add_help=False)
     if bounds:
         add_bounds(parser)
-    add_model_flags(parser)
+    parser.add_flags(ModelOptions)
     add_refinement(parser)
     return parser

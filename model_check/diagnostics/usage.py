@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+from dataclasses import field, fields
+from functools import cache
 from typing import Any, NoReturn
 
 from model_check.core.errors import ModelError
@@ -18,6 +20,15 @@ class Parser(argparse.ArgumentParser):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(allow_abbrev=False, **options)
+        self.section = cache(self.add_argument_group)
+        """Returns the group of flags with a title."""
+
+    def add_flags(self, kind: Any) -> None:
+        """Add the fields of a dataclass that ``flag`` has declared."""
+        for one in fields(kind):
+            if options := dict(one.metadata):
+                group = self.section(options.pop("section")) if "section" in options else self
+                group.add_argument(options.pop("name", flag_of(one.name)), **options)
 
     def error(self, message: str) -> NoReturn:
         """Raise ``UsageError``; the caller prints the message and exits."""
@@ -44,14 +55,15 @@ def integer(minimum: int, maximum: int | None = None) -> Any:  # a value for arg
     return parse
 
 
-def switch(group: Any, name: str, help_text: str, *, default: bool | None = False) -> None:
-    """Add a flag that has no value."""
-    group.add_argument(name, action="store_true", default=default, help=help_text)
+def flag(help_text: str, default: object = None, **options: Any) -> Any:
+    """Declare a field of a dataclass as a flag: a switch by ``False``, a repeatable one by ``[]``.
 
-
-def repeatable(group: Any, name: str, value: str, help_text: str) -> None:
-    """Add a flag that can be repeated."""
-    group.add_argument(name, action="append", default=[], metavar=value, help=help_text)
+    The options are those of ``add_argument``, the ``section`` of the help, and another ``name``.
+    """
+    if default is False or default == []:
+        options["action"] = "store_true" if default is False else "append"
+    metadata = {"help": help_text, "default": default, **options}
+    return field(default_factory=lambda: default, metadata=metadata)
 
 
 def flag_of(name: str) -> str:

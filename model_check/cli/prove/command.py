@@ -9,7 +9,6 @@ from model_check.cli.common_flags import ModelOptions, require_writable
 from model_check.cli.prove import protocol
 from model_check.cli.prove.evaluate_lemmas import run_states
 from model_check.cli.prove.flags import Options, flags
-from model_check.cli.prove.report import is_brief
 from model_check.cli.raft.models import mutant_of
 from model_check.diagnostics.suggestions import choices_for
 from model_check.diagnostics.usage import UsageError
@@ -79,7 +78,7 @@ def _dispatch(options: Options) -> int:
         subject = code.subject_of(options)
         if options.mutants:
             return code.run_mutants(subject)
-        return code.run(subject, options.only, quiet=is_brief(options)).publish(options)
+        return code.run(subject, options.only, quiet=options.is_brief).publish(options)
     if options.list:
         print(protocol.list_lemmas())
         return EXIT_OK

@@ -1,37 +1,75 @@
 """The flags of ``python -m model_check prove``."""
 
-import argparse
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from model_check.cli.common_flags import seconds
-from model_check.diagnostics.usage import Parser, integer, repeatable, switch
+from model_check.diagnostics.usage import Parser, flag, integer
+
+code_flag = partial(flag, section="refinement proof of spec")
+theorem_flag = partial(flag, section="theorems beyond safety")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """The values of the flags."""
+    """The flags of this command."""
 
-    theory: Sequence[str]
-    only: Sequence[str]
-    solver: str
-    seed: int
-    limit: float
-    mutants: bool
-    list: bool
-    states: bool
-    code: bool
-    profile: str | None
-    mutant: str | None
-    timing: bool
-    sessions: bool
-    export: str | None
-    json: str | None
-    details: bool
-    quiet: bool
+    theory: Sequence[str] = flag("prove only this theory (repeatable)", default=[], metavar="NAME")
+    only: Sequence[str] = flag(
+        "prove only obligations whose name, theory/lemma/action, contains TEXT (repeatable)",
+        default=[],
+        metavar="TEXT",
+    )
+    solver: str = flag("SMT solver (default z3)", choices=["z3", "cvc5"], default="z3")
+    seed: int = flag("the solver's random seed", type=integer(0), default=0, metavar="S")
+    limit: float = flag(
+        "resource limit per query, in seconds on an idle machine (default 60)",
+        type=seconds,
+        default=60.0,
+        metavar="S",
+    )
+    mutants: bool = flag(
+        "delete each guard and lemma in turn, and print which obligation fails; with --code, "
+        "apply each mutant to the rules instead",
+        default=False,
+    )
+    list: bool = flag("list the lemmas and their statements", default=False)
+    states: bool = flag(
+        "evaluate the lemmas in concrete states of spec: exhaustively for small clusters, and on "
+        "random walks for larger ones",
+        default=False,
+    )
+    code: bool = code_flag(
+        "prove by symbolic execution that spec refines the abstract protocol, for any server and "
+        "event; --only then names an event or a function of spec",
+        default=False,
+    )
+    profile: str | None = code_flag(
+        "the Raft options to assume (default server); any: every combination",
+        choices=["server", "paper", "any"],
+    )
+    mutant: str | None = code_flag("use Raft with this bug injected into a rule", metavar="NAME")
+    timing: bool = theorem_flag(
+        "prove time bounds for elections and commits, by symbolic execution of spec; takes "
+        "--mutant, and --only with an event",
+        default=False,
+    )
+    sessions: bool = theorem_flag(
+        "prove that the server's session table executes each request at most once", default=False
+    )
+    export: str | None = flag("only write the queries, as SMT-LIB", metavar="DIR")
+    json: str | None = flag("write the result as JSON", metavar="FILE")
+    details: bool = flag("also print a table of lemmas and actions", default=False)
+    quiet: bool = flag("print only the verdict", default=False)
+
+    @property
+    def is_brief(self) -> bool:
+        """Whether to print only failures and the verdict. An export has no more to show."""
+        return bool(self.quiet or self.export)
 
 
-def flags() -> argparse.ArgumentParser:
+def flags() -> Parser:
     parser = Parser(
         prog="python -m model_check prove",
         description="Prove that Raft is safe for any number of servers, terms and log entries, "
@@ -41,68 +79,5 @@ def flags() -> argparse.ArgumentParser:
         epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 an obligation is "
         "undecided, 2 invalid usage",
     )
-    repeatable(parser, "--theory", "NAME", "prove only this theory (repeatable)")
-    repeatable(
-        parser,
-        "--only",
-        "TEXT",
-        "prove only obligations whose name, theory/lemma/action, contains TEXT (repeatable)",
-    )
-    parser.add_argument(
-        "--solver", choices=["z3", "cvc5"], default="z3", help="SMT solver (default z3)"
-    )
-    parser.add_argument(
-        "--seed", type=integer(0), default=0, metavar="S", help="the solver's random seed"
-    )
-    parser.add_argument(
-        "--limit",
-        type=seconds,
-        default=60.0,
-        metavar="S",
-        help="resource limit per query, in seconds on an idle machine (default 60)",
-    )
-    switch(
-        parser,
-        "--mutants",
-        "delete each guard and lemma in turn, and print which obligation fails; with --code, "
-        "apply each mutant to the rules instead",
-    )
-    switch(parser, "--list", "list the lemmas and their statements")
-    switch(
-        parser,
-        "--states",
-        "evaluate the lemmas in concrete states of spec: exhaustively for small clusters, and on "
-        "random walks for larger ones",
-    )
-    code = parser.add_argument_group("refinement proof of spec")
-    switch(
-        code,
-        "--code",
-        "prove by symbolic execution that spec refines the abstract protocol, for any server and "
-        "event; --only then names an event or a function of spec",
-    )
-    code.add_argument(
-        "--profile",
-        choices=["server", "paper", "any"],
-        help="the Raft options to assume (default server); any: every combination",
-    )
-    code.add_argument(
-        "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
-    )
-    more = parser.add_argument_group("theorems beyond safety")
-    switch(
-        more,
-        "--timing",
-        "prove time bounds for elections and commits, by symbolic execution of spec; takes "
-        "--mutant, and --only with an event",
-    )
-    switch(
-        more,
-        "--sessions",
-        "prove that the server's session table executes each request at most once",
-    )
-    parser.add_argument("--export", metavar="DIR", help="only write the queries, as SMT-LIB")
-    parser.add_argument("--json", metavar="FILE", help="write the result as JSON")
-    switch(parser, "--details", "also print a table of lemmas and actions")
-    switch(parser, "--quiet", "print only the verdict")
+    parser.add_flags(Options)
     return parser

@@ -9,7 +9,7 @@ from itertools import chain
 from string import ascii_lowercase
 
 from model_check.cli.prove.flags import Options
-from model_check.cli.prove.report import Report, is_brief
+from model_check.cli.prove.report import Report
 from model_check.cli.report import StatusLine
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.proof import counterexample, quorums, reductions, rounds
@@ -59,13 +59,13 @@ def run(options: Options, solve: Solver) -> Report:
         found: Answered = []
         for obligation in obligations_:
             found.append((obligation, answer(obligation, solve, options.limit)))
-            if not is_brief(options) and line.is_due():
+            if not options.is_brief and line.is_due():
                 open_ = sum(a.status != "proved" for _, a in (*answered, *found))
                 left = f", {open_} open" if open_ else ""
                 done = len(answered) + len(found)
                 line.show(f"{theory}: {done} of {total} obligations{left}")
         line.close()
-        if not is_brief(options) and found:
+        if not options.is_brief and found:
             print(summary_line(theory, found))
             if options.details:
                 print(f"\n{table(found)}\n")

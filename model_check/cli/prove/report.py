@@ -44,7 +44,7 @@ class Report:
 
     def publish(self, options: Options) -> int:
         """Print the report, write the JSON if it is wanted, and return the exit code."""
-        scope = self._scope(brief=is_brief(options))
+        scope = self._scope(brief=options.is_brief)
         print(*scope, *self.explanation, self._verdict(options), sep="\n")
         if options.json is not None:
             header = {"solver": solver_version(options.solver), "seed": options.seed}
@@ -70,8 +70,3 @@ class Report:
         how = f"by {solver_version(options.solver)}, seed {options.seed}"
         cost = f"in {self.seconds:.1f} s of CPU time"
         return "; ".join([f"{self.proved} {how}, {cost}", *self.remarks])
-
-
-def is_brief(options: Options) -> bool:
-    """Return whether to print only failures and the verdict. An export has no more to show."""
-    return bool(options.quiet or options.export)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from textwrap import fill, indent
 
 from model_check.cli.prove.flags import Options
-from model_check.cli.prove.report import Report, is_brief
+from model_check.cli.prove.report import Report
 from model_check.raft.proof.prover import Obligation, Status
 from model_check.raft.proof.symbolic.scope import Limit
 
@@ -79,14 +79,14 @@ def conclude(
     """
     proved = "proved in part" if not_tried else "proved"
     for verdict in verdicts:
-        if verdict.doubts or not is_brief(options):
+        if verdict.doubts or not options.is_brief:
             print(verdict.describe(proved))
 
     failed = [verdict.name for verdict in verdicts if verdict.doubts]
     count = f"{len(verdicts) - len(failed)} of {len(verdicts)} theorems"
     obligations = sum(verdict.obligations for verdict in verdicts)
     context, remarks = [], []
-    if symbols and not is_brief(options):
+    if symbols and not options.is_brief:
         context = ["where:", *(f"  {symbol}: {meaning}" for symbol, meaning in symbols.items())]
     if options.mutant:
         remarks.append(f"with --mutant {options.mutant}")

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from model_check.cli.prove import code as prove_code
 from model_check.cli.prove.flags import Options
-from model_check.cli.prove.report import Report, is_brief
+from model_check.cli.prove.report import Report
 from model_check.cli.prove.theorems import Verdict, conclude
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.proof.prover import Solver
@@ -26,7 +26,7 @@ def run(options: Options, solve: Solver) -> Report:
             raise UsageError(f"--only {name}: choose from the events {', '.join(TARGETS)}")
     events = [name for name in TARGETS if name in options.only or not options.only]
     subject = replace(prove_code.subject_of(options), proof=TimingProof)
-    found = prove_code.attempt(subject, events, quiet=is_brief(options))
+    found = prove_code.attempt(subject, events, quiet=options.is_brief)
 
     begun, verdicts = time.process_time(), []
     for theorem in THEOREMS:

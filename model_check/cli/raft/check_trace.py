@@ -10,7 +10,7 @@ from pathlib import Path
 
 from model_check.cli.common_flags import require_writable
 from model_check.cli.result_files import save_json
-from model_check.diagnostics.usage import Parser, UsageError
+from model_check.diagnostics.usage import Parser, UsageError, flag
 from model_check.raft.trace_checking.lines import STANDARD_INPUT, Reader, UnreadableTrace
 from model_check.raft.trace_checking.verdict import check_trace
 from model_check.reporting.limits import gc_disabled
@@ -35,14 +35,21 @@ See docs/raft/your-raft.md in the source repository.
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """The values of the flags."""
+    """The flags of this command."""
 
-    files: list[str]
-    rules: bool
-    json: str | None
+    files: list[str] = flag(
+        "the files of one run, plain or gzipped; - or none for standard input",
+        nargs="*",
+        metavar="FILE",
+        name="files",
+    )
+    rules: bool = flag(
+        'also check the rules of one node; "commit" must be its true commit index', default=False
+    )
+    json: str | None = flag("write the result as JSON to this file", metavar="RESULT")
 
 
-def flags() -> argparse.ArgumentParser:
+def flags() -> Parser:
     parser = Parser(
         prog="python -m model_check check-trace",
         description=DESCRIPTION,
@@ -50,11 +57,7 @@ def flags() -> argparse.ArgumentParser:
         "3 too little to compare, 2 invalid usage or a malformed line",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    help_text = "the files of one run, plain or gzipped; - or none for standard input"
-    parser.add_argument("files", nargs="*", metavar="FILE", help=help_text)
-    help_text = 'also check the rules of one node; "commit" must be its true commit index'
-    parser.add_argument("--rules", action="store_true", help=help_text)
-    parser.add_argument("--json", metavar="RESULT", help="write the result as JSON to this file")
+    parser.add_flags(Options)
     return parser
 
 

@@ -9,7 +9,7 @@ from model_check.cli.common_flags import ModelOptions
 from model_check.diagnostics.suggestions import choices_for
 from model_check.diagnostics.usage import Parser, UsageError
 from model_check.model import AnyStep, Property
-from model_check.raft.bounds.flags import BoundFlags, add_bounds, scenarios_of, setup_of
+from model_check.raft.bounds.flags import BoundFlags, scenarios_of, setup_of
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.properties import of_steps
 from model_check.raft.model.property_tiers import TIERS, with_tiers_expanded
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def options_of(setup: str, *, ignores_others: bool = False) -> ModelOptions:
     """Parse the flags of a saved run: bounds, features and a mutant."""
     parser, words = Parser(add_help=False), shlex.split(setup)
-    add_bounds(parser)
+    parser.add_flags(BoundFlags)
     parser.add_argument("--mutant")
     values = vars(parser.parse_known_args(words)[0] if ignores_others else parser.parse_args(words))
     return ModelOptions(mutant=values.pop("mutant"), bounds=BoundFlags(**values))
