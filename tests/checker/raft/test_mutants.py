@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
-from model_check import Reductions, check
+from model_check import Limits, Reductions, check
 from model_check.cli.raft.mutants import run, with_harm
 from model_check.explorer.scenarios import BadScenario
 from model_check.explorer.search_from_scenario import check_after
@@ -51,6 +52,27 @@ def test_every_mutant_has_its_expected_result_and_harm(mutant: Mutant) -> None:
     row = with_harm(run(mutant, workers=1, shortest=mutant.name not in LARGE))
     assert row.as_expected, str(row)
     assert row.steps or not mutant.scenario, "a lost disk's mutant has a counterexample"
+
+
+AFTER_SCENARIOS = {
+    (one.explore, one.schedule): one
+    for m in MUTANTS
+    for one in (m, m.at_its_harm())
+    if one.schedule
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutant", AFTER_SCENARIOS.values(), ids=lambda m: m.name)
+def test_the_correct_rules_violate_nothing_near_the_scenario_of_a_mutant(mutant: Mutant) -> None:
+    """The scenarios reach beyond all exhaustive searches, where a property may be too strict."""
+    steps = mutant.schedule.splitlines()
+    for length in range(len(steps), 0, -1):  # the last steps may need the bug
+        with suppress(BadScenario):
+            scenario, limits = "\n".join(steps[:length]), Limits(states=100_000)
+            assert check_after(RaftModel(mutant.setup), scenario, limits=limits).trace is None
+            return
+    pytest.fail("the rules allow no step of the scenario")
 
 
 MAIN_JOB = parse_setup("--servers 3 --terms 3")
