@@ -14,6 +14,7 @@ equivalent to one that is delayed. This reduction is off with ``--reduction none
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -141,13 +142,12 @@ class ServersOnDisks(Part[ServerOnDisk]):
 
     def _crash_variants(self, state: ServerOnDisk) -> Sequence[Server]:
         """Return the server as it is now, and as it would be after each crash that loses writes."""
-        return [
-            state.server,
-            *(
-                recovered(state.server, self.rules.after_crash(state.disk, survived))
-                for survived in range(len(state.disk.pending))
-            ),
-        ]
+        variants = [state.server]
+        for survived in range(len(state.disk.pending)):
+            with suppress(Exception):  # the step of that crash reports it, as a violation
+                image = self.rules.after_crash(state.disk, survived)
+                variants.append(recovered(state.server, image))
+        return variants
 
 
 def normalised(state: ServerOnDisk) -> ServerOnDisk:
