@@ -141,8 +141,8 @@ def test_earlier_requests_leave_one_state_for_each_tuple_of_one_term(monkeypatch
     assert search.space.counters.states == len(search.space.tuples)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["B01", "B31"])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["B01", pytest.param("B31", marks=pytest.mark.long)])
 def test_five_servers_show_the_harm_of_a_forgotten_vote_and_of_figure_8(name):
     mutant = find(name).at_its_harm()
     model = raft(f"{mutant.explore} --servers 5", rules=load(mutant))
