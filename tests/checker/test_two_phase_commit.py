@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -196,6 +197,24 @@ def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) 
         match=r"goal endless: TimeoutError: a function .* did not return in time \(tests/",
     ):
         check(Endless(1))
+
+
+class Touchy:
+    def __getattribute__(self, name: str) -> object:
+        raise ZeroDivisionError(name)
+
+
+@pytest.mark.parametrize("make", [Touchy, (lambda: 0).__code__.co_lines], ids=["own", "lines"])
+def test_looking_for_endless_loops_disturbs_no_step_whatever_its_values(make) -> None:
+    def interrupt(_value: object) -> None:
+        signal.raise_signal(signal.SIGVTALRM)
+
+    class Interrupted(TwoPhaseCommit):
+        def deliver(self, process: int, state: State, source: int, message: str) -> Step:
+            interrupt(make())
+            return super().deliver(process, state, source, message)
+
+    assert check(Interrupted(1)).holds
 
 
 def test_system_exit_in_a_step_is_a_violation_with_a_trace() -> None:

@@ -8,6 +8,7 @@ from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Proper
 from model_check.core.errors import CheckerFault
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
+from model_check.diagnostics.watchdog import watchdog
 from model_check.liveness.kernel import lib
 from model_check.reporting.limits import LimitReached
 
@@ -167,6 +168,8 @@ def test_a_violation_whose_trace_cannot_be_rebuilt_raises_a_checker_fault(monkey
     monkeypatch.setattr(Search, "_locate_steps", lambda _: [])
     with pytest.raises(CheckerFault, match="no state enables that step"):
         check(Broken())
+    with pytest.raises(CheckerFault):  # a caller's frame does not make it an error of the model
+        watchdog()(lambda: check(Broken()))()
 
 
 def test_every_state_of_a_search_in_many_chunks_is_checked():
