@@ -121,8 +121,17 @@ def test_a_member_can_go_back_to_0_5_until_the_last_is_upgraded(release, old, tm
         members.ask(1, "total 0.12")
         members.restart(1, ROOT)
         members.restart(2, ROOT)
-        members.ask(2, "tag")
+        members.ask(1, "tag")  # by now it has announced its upgrade
         members.ask(2, "compacts True")
+
+
+@pytest.mark.parametrize("release", ["2df8f548"])
+def test_the_first_call_after_an_upgrade_may_be_compact(release, old, tmp_path) -> None:
+    with Members("ledger", tmp_path, size=1) as members:
+        members.start(1, old)
+        members.ask(1, "tag")
+        members.restart(1, ROOT)
+        members.ask(1, "compacts True")
 
 
 @pytest.mark.parametrize("release", ["2df8f548"])
