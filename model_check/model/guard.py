@@ -42,9 +42,17 @@ def guarded(model: SomeModel) -> SomeModel:
 
 
 def _call(
-    name: str, method: Callable[..., Any], convert: Callable[..., Any], wanted: str, *arguments: Any
+    name: str,
+    method: Callable[..., Any],
+    convert: Callable[..., Any],
+    wanted: str,
+    /,
+    *arguments: Any,
+    **keywords: Any,
 ) -> Any:
     """Call a method, and convert its result. Raise ``ModelError`` if either fails."""
+    if keywords:  # the checker passes none, so this is a program that has the model of a trace
+        return method(*arguments, **keywords)
     subject = f"{name}() of the model raised"
     found = ask(subject, method, *arguments)
     if convert in (_list, _texts) and isinstance(found, Iterator):  # a generator runs only now

@@ -118,6 +118,12 @@ def test_a_check_leaves_the_model_as_it_is_and_returns_it(kind):
     assert (found.result, found.model is model, vars(model)) == ("violated", True, before)
 
 
+def test_a_program_may_call_the_model_of_a_trace_with_keywords():
+    model = check(changed(name_of=lambda self, name: f"P{name}")).trace.model
+    assert model.actions(0, state=0) == ["up", "down"]
+    assert model.name_of(name=1) == "P1"
+
+
 def test_an_exception_in_a_generator_names_the_method():
     def actions(self, process, state):
         yield 1 + "up"
