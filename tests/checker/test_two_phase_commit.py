@@ -200,6 +200,8 @@ def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) 
 
 
 class Touchy:
+    """A value that raises when it is inspected."""
+
     def __getattribute__(self, name: str) -> object:
         raise ZeroDivisionError(name)
 
