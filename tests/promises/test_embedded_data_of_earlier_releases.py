@@ -16,6 +16,8 @@ from click.testing import CliRunner
 
 from checked_raft import Blocking, Replica, backup_directory, restore
 from impl.__main__ import main as raftctl
+from impl.consensus.config.address import parse_members
+from impl.embedding.objects.member_changes import MemberChange
 from tests.promises.embedded_application import (
     TIMERS,
     WRITES,
@@ -127,6 +129,19 @@ def test_object_is_restored_from_a_backup_or_a_directory(stored, name, tmp_path)
     with Blocking(Catalogue, **new, **TIMERS) as member:
         assert_has_object_and_locks(member, rounds, facts)
         assert_continues(member, rounds, facts)
+
+
+@pytest.mark.parametrize(
+    ("words", "added", "removed"),
+    [
+        ("4 ADD 4=d:1", "4=d:1", []),
+        ("2 REMOVE 2", "", [2]),
+        ("4 ADD 4=d:1 5=e:1 2", "4=d:1,5=e:1", [2]),  # since 0.8
+    ],
+)
+def test_a_pending_change_of_members_keeps_its_meaning(words, added, removed) -> None:
+    """No archive has one: a leader executes it at once."""
+    assert MemberChange.decode(words.split()) == MemberChange(parse_members(added), removed)
 
 
 # --- A Replica ------------------------------------------------------------------------------------
