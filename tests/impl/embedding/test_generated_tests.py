@@ -16,6 +16,7 @@ from checked_raft.testing import ObjectStateMachine, state_machine
 from impl.consensus.node.requests.pending import Done
 from impl.embedding.objects import object_snapshots
 from impl.embedding.objects.exactly_once_calls import Caller
+from impl.testing.objects.stateful import LOCK
 from tests.impl.embedding.classes.test_usage_errors import made
 from tests.impl.embedding.sample_objects import DoublingShop, OutOfStock, Shop, till_version
 
@@ -216,12 +217,15 @@ def test_a_call_that_runs_twice_after_a_failover_is_found(monkeypatch):
 
 
 def test_a_lock_that_a_snapshot_loses_is_found(monkeypatch):
+    """Only the lock that is never released is lost: the checksums could find the others first."""
     read = object_snapshots.read
 
-    def read_without_locks(schema, head, fields):
-        head.coordination.grants.clear()
+    def read_without_lock(schema, head, fields):
+        grants = head.coordination.grants
+        for name in [name for name in grants if LOCK in name]:
+            del grants[name]
         return read(schema, head, fields)
 
-    monkeypatch.setattr(object_snapshots, "read", read_without_locks)
-    with pytest.raises(AssertionError, match=r"lock|semaphore"):
+    monkeypatch.setattr(object_snapshots, "read", read_without_lock)
+    with pytest.raises(AssertionError, match=r"a lock's holder is|has entered a lock"):
         run(state_machine(Shop), 100)
