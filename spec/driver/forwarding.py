@@ -10,7 +10,8 @@ therefore sends it again only if the committed log shows that the first attempt 
 
 The first needs the driver's help. A forwarded write carries no term, so both ends require
 ``is_same_term``, on links that keep messages in order. And a leader that steps down drops the
-forwarded writes that it has not appended yet.
+forwarded writes that it has not appended yet. For the second, a follower forwards only to the last
+leader that it has heard: once it has an entry of its own term, that is no leader of an earlier one.
 """
 
 from __future__ import annotations
