@@ -9,7 +9,7 @@ from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum, StrEnum
 from itertools import count
-from typing import Any, Literal, NamedTuple, TypedDict, Union
+from typing import Any, Literal, NamedTuple, TypedDict, Union, get_args, get_origin
 from uuid import UUID
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -107,7 +107,9 @@ def _types(draw, depth, is_hashable, is_well_typed):
         return dict[key, a], st.dictionaries(keys, first, max_size=3)
     b, second = draw(inner.filter(lambda pair: shape != "union" or pair[0] is not Any))
     if shape == "union":
-        return (a, first) if a is Any else (Union[a, b], first | second)  # noqa: UP007
+        if a is Any or overlaps_a_sequence(a, b):
+            return a, first
+        return Union[a, b], first | second  # noqa: UP007
     if shape == "row":
         return tuple[a, b], st.tuples(first, second)
     if shape == "keys":
@@ -121,6 +123,18 @@ def _types(draw, depth, is_hashable, is_well_typed):
     methods = {"__post_init__": post_init} if post_init else {}
     kind = make_dataclass(name, members, frozen=True, slots=has_slots, namespace=methods)
     return kind, st.builds(kind, first) | st.builds(kind, first, second)
+
+
+def overlaps_a_sequence(*hints):
+    """Return whether a union would have a ``Sequence`` and another type for the same values.
+
+    The manual states this limit, and ``test_codec`` has a case for each of its refusals.
+    """
+    members = get_args(Union[(*hints, None)])
+    origins = [get_origin(member) for member in members]
+    as_lists = {repr(member).replace("collections.abc.Sequence", "list") for member in members}
+    shares_tuples = origins.count(Sequence) > 1 or {Sequence, tuple} <= {*origins}
+    return shares_tuples or len(as_lists) < len(members)
 
 
 def are_equal(one, other):

@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 import attrs
 import msgspec
 import pytest
-from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import HealthCheck, Phase, assume, given, settings
 from hypothesis import strategies as st
 
 from impl.embedding.classes.commands import Command, command
@@ -30,6 +30,7 @@ from tests.impl.embedding.codec.generated_types import (
     Colour,
     OwnZone,
     are_equal,
+    overlaps_a_sequence,
     picture,
     types,
 )
@@ -135,6 +136,7 @@ def test_a_value_that_is_admitted_for_another_type_can_be_decoded_by_it(examples
     @for_all(examples)
     def _(data):
         (shared, values), (own, _), (theirs, _) = (data.draw(types(1)) for _ in range(3))
+        assume(not overlaps_a_sequence(shared, own) and not overlaps_a_sequence(shared, theirs))
         writer = codec_of(data.draw(st.sampled_from([shared, shared | own])))
         reader = codec_of(data.draw(st.sampled_from([shared, theirs, shared | theirs])))
         value = data.draw(values)
@@ -144,6 +146,16 @@ def test_a_value_that_is_admitted_for_another_type_can_be_decoded_by_it(examples
             return
         with suppress(Refused):
             reader.decode(writer.encode(value))
+
+
+def test_a_union_that_overlaps_a_sequence_refuses_what_it_cannot_hold():
+    with pytest.raises(TypeError, match=r"a union has two types named list\[int\]"):
+        codec_of(Sequence[int] | list[int])
+    for hint in Sequence[int] | tuple[str, str], Sequence[str] | Sequence[int]:
+        assert_comes_back(hint, [1])
+        assert_comes_back(hint, ("a", "b"))
+        with pytest.raises(Refused):
+            codec_of(hint).encode((1,))
 
 
 @dataclass
