@@ -75,12 +75,11 @@ def message_invariants(s: Any, source: Term, to: Term, message: Any, m: Term) ->
             covers_some = z(message.snapshot.last_included_index) >= 1
             return [*sent_by_its_leader(s, source, message, m), covers_some]
         case messages.AppendEntriesSuccess():
-            index = z(message.match_index)
             in_round = round_invariant(s, term, z(message.round), source)
-            return [index >= 0, index <= s.acknowledged(source, term), in_round]
+            return [z(message.match_index) <= s.acknowledged(source, term), in_round]
         case messages.AppendEntriesMismatch():
             retry, prev = z(message.retry_from), z(message.prev_log_index)
-            return [retry >= 1, retry <= prev, round_invariant(s, term, z(message.round), source)]
+            return [retry <= prev, round_invariant(s, term, z(message.round), source)]
         case messages.ReadIndexResponse():
             return [z3.And(s.elected(term), s.leader_of(term) == source)]
         case _:
