@@ -9,8 +9,6 @@ import pytest
 from tests import mutants
 from tests.mutants import FOUND_AT_RANDOM, KILLED_BY_A_TEST, ROOT, apply, find, names, run_mutant
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("name", [*names(KILLED_BY_A_TEST), *names(FOUND_AT_RANDOM)])
 def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
@@ -27,6 +25,7 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
         assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("test", "killed", "message"),
     [
