@@ -41,8 +41,8 @@ NEEDED = {
 FACTS = {
     "RequestVote": 1,
     "RequestVoteResponse": 1,
-    "AppendEntries": 6,
-    "InstallSnapshot": 4,
+    "AppendEntries": 5,
+    "InstallSnapshot": 3,
     "AppendEntriesSuccess": 3,
     "AppendEntriesMismatch": 2,
     "ReadIndexResponse": 1,

@@ -232,6 +232,7 @@ def realism_constraints() -> Iterator[Term]:
     numbers += [ROUND, MESSAGE_ROUND]
     numbers += [S.leader_commit(m), S.prev_log_term(m)]
     yield from (z3.And(n >= 0, n <= LARGEST) for n in numbers)
+    yield S.prev_log_index(m) <= S.final_index(m)
     for k in CLUSTER:
         yield z3.And(S.match_index(ME, k) >= 0, S.match_index(ME, k) <= last)
         yield z3.And(NEXT_INDEX(k) >= 1, NEXT_INDEX(k) <= last + 1)

@@ -63,17 +63,15 @@ def message_invariants(s: Any, source: Term, to: Term, message: Any, m: Term) ->
         case messages.RequestVoteResponse():
             return [s.vote_sent(source, term, to)] if message.vote_granted else []
         case messages.AppendEntries():
-            prev, count = z(message.prev_log_index), Seq.of(message.entries).count
+            prev = z(message.prev_log_index)
             return [
                 *sent_by_its_leader(s, source, message, m),
                 prev >= 0,
-                count >= 0,
                 z3.Implies(prev == 0, z(message.prev_log_term) == 0),
                 round_invariant(s, term, z(message.round)),
             ]
         case messages.InstallSnapshot():
-            covers_some = z(message.snapshot.last_included_index) >= 1
-            return [*sent_by_its_leader(s, source, message, m), covers_some]
+            return sent_by_its_leader(s, source, message, m)
         case messages.AppendEntriesSuccess():
             in_round = round_invariant(s, term, z(message.round), source)
             return [z(message.match_index) <= s.acknowledged(source, term), in_round]
