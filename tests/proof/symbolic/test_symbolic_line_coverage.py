@@ -101,6 +101,12 @@ def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[L
     return found
 
 
+def replayed_with_a_retry_term() -> set[Line]:
+    """Replay rejections that name a term. Both cases of ``backtrack`` lie on one merged path."""
+    names_a_term = z3.Int("AppendEntriesMismatch.retry_term") > 0
+    return replayed("server", "AppendEntriesMismatch", lines_of(rules()["backtrack"]), names_a_term)
+
+
 UNREACHED = {
     "leases are not covered": """
         with_transfer: reads = replace(without_lease(reads), lease_runs=None)
@@ -169,6 +175,7 @@ def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
     }
     waits_to_be_added = size(old(IN_FORCE)) == 0  # an example has members unless it is told not to
     missing -= replayed("paper", "ElectionTimeout", of_rules["is_outside"], waits_to_be_added)
+    missing -= replayed_with_a_retry_term()
     for profile in ("server", "paper"):
         for event in ALL:
             of_it = set().union(*(of_rules.get(name, set()) for name in functions_of(event)))
