@@ -14,7 +14,7 @@ from model_check.model import AnyState, AnyStep, Property
 from model_check.raft.model.properties import make_step
 from model_check.raft.replay.history_properties import History, check_each
 from model_check.raft.replay.log_suffixes import LogViews
-from model_check.raft.replay.merge import ReplayedStep, merge_steps
+from model_check.raft.replay.merge import ReplayedStep
 from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES
 from model_check.reporting.trace_step import Violation
 from spec.properties.catalog import PROPERTIES
@@ -43,7 +43,7 @@ class RunChecker:
 
     def skip(self, steps: Iterable[ReplayedStep]) -> None:
         """Advance over these steps without checking them."""
-        for taken in merge_steps(steps):
+        for taken in steps:
             self._states.skip(taken)
 
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from copy import copy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from math import inf
@@ -53,22 +52,6 @@ class ReplayedStep:
     """
     facts: tuple[Fact, ...]
     """The elections and commits of this step."""
-
-
-def merge_steps(steps: Iterable[ReplayedStep]) -> Iterable[ReplayedStep]:
-    """Collapse each server's steps into one, from its first state to its last."""
-    found: dict[ServerId, ReplayedStep] = {}
-    for taken in steps:
-        first = found.get(taken.after.server_id)
-        if first is None:
-            found[taken.after.server_id] = copy(taken)
-            continue
-        if first.then is first.after:  # otherwise it has crashed, which must stay visible
-            first.after = taken.after
-        first.then = taken.then
-        if taken.facts:
-            first.facts += taken.facts
-    return found.values()
 
 
 @dataclass(slots=True)
