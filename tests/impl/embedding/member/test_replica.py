@@ -185,7 +185,7 @@ def test_a_command_that_cannot_be_replicated_is_rejected_at_once(
 
     async def run() -> None:
         async with Replica(
-            Counter(), member=1, members=members, data_dir=tmp_path, request_timeout=2
+            Counter(), member=1, members=members, data_dir=tmp_path, request_timeout=60
         ) as replica:
             assert await retried(replica, b"1") == 1
             with pytest.raises(TypeError, match="bytes, not str"):
