@@ -15,6 +15,7 @@ from typing import Any
 
 import z3
 
+from model_check.raft.proof.interruption import check
 from model_check.raft.proof.logic import subterms
 from model_check.raft.proof.protocol.theory import Theory, variables
 from model_check.raft.proof.prover import (
@@ -71,7 +72,7 @@ def find(theory: Theory, obligation: Obligation, limit_s: float) -> list[str] | 
             solver.add(z3.Or([value == element for element in finite_domain(value.sort())]))
     for fact in (goal, *(fact for _, fact in known)):
         solver.add(expand_quantifiers(fact, finite_domain))
-    if solver.check() != z3.sat:
+    if check(solver) != z3.sat:
         return None
     read = functions_in(*asked)
     relevant = [function for function in functions if function.name() in read]

@@ -73,6 +73,8 @@ def abstract_actions(
         yield act.become_leader, (before.server_id, _votes(before, event, after))
     if elected or _leads(before, after):
         yield from _leader_actions(before, after, effects, adapter)
+    elif _gives_up(before, after):  # this equals a restart that keeps the commit index
+        yield act.restart, (before.server_id, after.commit_index)
 
 
 def _event_actions(
@@ -109,6 +111,12 @@ def _event_actions(
 def _leads(before: Server, after: Server) -> bool:
     """Return whether the server took the step as leader, even if it then stepped down (§6)."""
     return isinstance(before.role, Leader) and before.current_term == after.current_term
+
+
+def _gives_up(before: Server, after: Server) -> bool:
+    """Return whether a candidate becomes a follower of the same term, for whatever reason."""
+    is_converted = isinstance(before.role, Candidate) and isinstance(after.role, Follower)
+    return is_converted and before.current_term == after.current_term
 
 
 def _campaign_actions(after: Server) -> Iterator[Call]:
@@ -178,8 +186,6 @@ def _append_actions(
             yield act.store_entries, (n, adapter.request(message), conflict)
         else:
             yield act.keep_entries, (n, adapter.request(message))
-    elif isinstance(before.role, Candidate) and isinstance(after.role, Follower):
-        yield act.restart, (n, before.commit_index)
     if any(isinstance(a, AppendEntriesSuccess | AppendEntriesMismatch) for a in answers):
         yield from adapter.heard(message)
 

@@ -21,6 +21,7 @@ import z3
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.proof.counterexample import expand_quantifiers
+from model_check.raft.proof.interruption import check
 from model_check.raft.proof.logic import member, subterms
 from model_check.raft.proof.protocol.reads import WholeState
 from model_check.raft.proof.prover import resource_limit
@@ -167,7 +168,7 @@ def values(ended: CompletedPath, *more: Term) -> Values | None:
     for preference in (z3.BoolVal(True), *preferences(), *[USUAL_IDS] * uses_ids):
         solver.push()
         solver.add(preference)
-        if solver.check() == z3.sat:
+        if check(solver) == z3.sat:
             found = Values(ended.path, solver.model())
             solver.set("rlimit", resource_limit(5))  # preferences get less time
         elif found is None:

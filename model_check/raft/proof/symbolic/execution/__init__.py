@@ -2,7 +2,7 @@
 
 Reading order:
 
-1. ``executor``: branches and path conditions
+1. ``executor``: branches and path conditions; ``feasibility`` has its queries
 2. ``values``: symbolic numbers, servers, configurations and sets
 3. ``sequences``: symbolic sequences, and per-server tables
 4. ``records``: records with lazy fields

@@ -27,7 +27,7 @@ def symbolic_len(items: Any) -> Any:
 def symbolic_enumerate(items: Any, start: Any = 0) -> Any:
     if type(items) is Seq and not items.is_counted:
         return Items(items, start)
-    return builtins.enumerate(items, start)
+    return ((start + offset, item) for offset, item in builtins.enumerate(items))
 
 
 def symbolic_all(items: Any) -> bool:

@@ -13,21 +13,11 @@ import z3
 from model_check.raft.proof.symbolic.execution.values import ME, Term, z
 from model_check.raft.proof.symbolic.inputs.server import S
 from spec import events
-from spec.events import DurableUpTo, PersistEntries, Receive, Send
+from spec.events import DurableUpTo, PersistEntries, Receive
 from spec.messages import InstallSnapshot, ReadIndexRequest
 from spec.properties.base import Step
 
 Facts: TypeAlias = Iterator[tuple[str, Term, str]]
-CHANGE_REQUESTS = events.ChangeMembership, events.ChangeLearners
-RESPONDS_TO: dict[type, Any] = {
-    events.ClientRequestAccepted: events.ClientRequest,
-    events.ClientRequestRefused: events.ClientRequest,
-    events.MembershipChangeAccepted: CHANGE_REQUESTS,
-    events.MembershipChangeRefused: CHANGE_REQUESTS,
-    events.TransferStarted: events.TransferLeadership,
-    events.TransferRefused: events.TransferLeadership,
-}
-"""The requests that each response is for."""
 
 
 def same_data(step: Step) -> Facts:
@@ -65,18 +55,9 @@ def written(step: Step, options: Any) -> Facts:
         yield "durable_index follows the disk", fact, "durable_index="
 
 
-def reported(step: Step) -> Facts:
-    """Yield that the step reports only what happened, and forwards only a read that arrived."""
+def forwarded(step: Step) -> Facts:
+    """Yield that the step forwards only a read that has arrived."""
     event = step.event
-    for effect in step.effects:
-        name = effect.__class__.__name__
-        if not isinstance(event, RESPONDS_TO.get(effect.__class__, object)):
-            yield f"{name} responds to a request", z3.BoolVal(False), f"{name}("
-        match effect:
-            case events.BecameLeader(term=term):
-                yield f"{name} has the new term", z(term) == z(step.after.current_term), f"{name}("
-            case events.ClientRequestRefused() if step.has(PersistEntries):
-                yield "refused commands are not appended", z3.BoolVal(False), f"{name}("
-            case Send(message=ReadIndexRequest(read_id=read_id)):
-                arrived = isinstance(event, events.ReadRequest) and event.read_id is read_id
-                yield "a forwarded read has arrived", z3.BoolVal(arrived), "ReadIndexRequest("
+    for request in step.sent(ReadIndexRequest):
+        arrived = isinstance(event, events.ReadRequest) and event.read_id is request.read_id
+        yield "a forwarded read has arrived", z3.BoolVal(arrived), "ReadIndexRequest("

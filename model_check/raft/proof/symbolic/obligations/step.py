@@ -22,7 +22,7 @@ from model_check.raft.proof.protocol import membership as joint
 from model_check.raft.proof.protocol import reads as reading
 from model_check.raft.proof.refinement.action_mapping import Call, StepAdapter
 from model_check.raft.proof.symbolic.execution.executor import Unmerged, Unsupported, path
-from model_check.raft.proof.symbolic.execution.merging import truth
+from model_check.raft.proof.symbolic.execution.merging import condition_of
 from model_check.raft.proof.symbolic.execution.sequences import Many, Seq
 from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
@@ -60,7 +60,7 @@ from model_check.raft.proof.symbolic.inputs.server import (
     round_of,
 )
 from model_check.raft.proof.symbolic.obligations.contracts import CHANGES, PARTS, SkippedCall
-from model_check.raft.proof.symbolic.obligations.driver import reported, same_data, written
+from model_check.raft.proof.symbolic.obligations.driver import forwarded, same_data, written
 from model_check.raft.proof.symbolic.obligations.type_invariant import type_errors
 from spec.events import (
     Effects,
@@ -75,7 +75,11 @@ from spec.events import (
 from spec.messages import AppendEntries, InstallSnapshot, ReadIndexResponse
 from spec.properties.base import Step
 from spec.properties.clients import requests_are_answered
-from spec.properties.elections import new_leader_announces_itself
+from spec.properties.elections import (
+    end_of_leadership_is_told,
+    leaders_are_reported,
+    new_leader_announces_itself,
+)
 from spec.properties.goals import STEPS
 from spec.properties.logs import durable_before_sent
 from spec.properties.reads import reads_are_not_forgotten
@@ -138,7 +142,7 @@ def execute_step(
     lemmas += [] if after.log is before.log else list(configurations_kept(state, after))
     obligations = same_server(state, after) + sent(state, after, effects)
     own = Step(before, event, after, effects)
-    owed = chain(same_data(own), written(own, lifted["options"]), reported(own))
+    owed = chain(same_data(own), written(own, lifted["options"]), forwarded(own))
     obligations += starmap(Obligation, owed)
     for rest in others:
         precondition = PARTS[rest.rule].precondition(rest.server, *rest.more)
@@ -456,6 +460,8 @@ EFFECT_PROPERTIES = {
     durable_before_sent: "replace(",
     state_machine_can_follow: "commit_index=",
     requests_are_answered: "return ",
+    leaders_are_reported: "return ",
+    end_of_leadership_is_told: "Follower(",
 }
 """The properties of effects, each with source text that locates a line that may violate it."""
 PROGRESS_PROPERTIES = dict.fromkeys(STEPS, "return ")
@@ -522,7 +528,8 @@ def property_obligations(
     """Yield an obligation for each of these properties."""
     for prop, line in properties.items():
         try:
-            holds = z3.Not(truth(partial(is_violated, lifted[prop.__name__], step)))
+            cases = path().outcomes_on_any_path(partial(is_violated, lifted[prop.__name__], step))
+            holds = z3.Not(condition_of(cases, bool))
         except Unmerged:  # the property may raise an exception
             holds = z3.BoolVal(False)
         yield Obligation(prop.__name__, holds, line)
