@@ -23,7 +23,8 @@ def run_variant(folder, patches, prelude=""):
     (folder / "model_check").symlink_to(ROOT / "model_check")
     apply(patches, folder)
     program = f"{prelude}\nfrom model_check.__main__ import run\nrun()"
-    command = [sys.executable, "-c", program, "--variant", "--workers", "1", "--json", "out.json"]
+    command = [sys.executable, "-c", program, "--variant", "--require-proof", "--workers", "1"]
+    command += ["--json", "out.json"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
     assert done.returncode not in (1, 2, 70), done.stderr
     return done, json.loads((folder / "out.json").read_text(encoding="utf-8"))
