@@ -48,8 +48,8 @@ def load(file: Path) -> list[Operation]:
 class Watcher:
     """A client that watches all keys with a prefix."""
 
-    def __init__(self, ports: Sequence[int], prefix: bytes) -> None:
-        self._client = Client([f"127.0.0.1:{port}" for port in ports])
+    def __init__(self, addresses: Sequence[str], prefix: bytes) -> None:
+        self._client = Client(addresses)
         self._prefix = prefix
         self._seen: Counter[tuple[bytes, bytes]] = Counter()
 

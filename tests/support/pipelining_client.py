@@ -68,7 +68,7 @@ class ContendedCounter:
 
     async def _send(self, words: Words, delay_s: float) -> None:
         await asyncio.sleep(delay_s)
-        client = PlainClient([self._port], Random(0))
+        client = PlainClient([f"127.0.0.1:{self._port}"], Random(0))
         with closing(client), suppress(NotExecuted, UnknownOutcome):
             self._results.append(await client.send([words]))
 

@@ -9,7 +9,7 @@ from random import Random
 import hiredis
 
 from impl.client import NOT_DONE
-from impl.client.connection import encode
+from impl.client.connection import encode, split_address
 from impl.testing.linearizability.requests import Words
 
 REPLY_S = 5.0
@@ -38,8 +38,8 @@ def result_of(reply: object) -> object:
 class PlainClient:
     """An ordinary Redis client: it has one connection to any node, and never retries."""
 
-    def __init__(self, ports: Sequence[int], random: Random) -> None:
-        self._ports = ports
+    def __init__(self, addresses: Sequence[str], random: Random) -> None:
+        self._addresses = addresses
         self._random = random
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
@@ -54,9 +54,9 @@ class PlainClient:
     async def _exchange(self, commands: Sequence[Words]) -> object:
         if self._streams is None:
             try:
-                port = self._random.choice(self._ports)
+                host, port = split_address(self._random.choice(self._addresses))
                 async with asyncio.timeout(REPLY_S):
-                    self._streams = await asyncio.open_connection("127.0.0.1", port)
+                    self._streams = await asyncio.open_connection(host, port)
             except OSError:
                 raise NotExecuted from None
         reader, writer = self._streams
