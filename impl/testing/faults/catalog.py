@@ -466,6 +466,23 @@ def delaying_messages(nemesis: Nemesis, node: Node, slow_s: float) -> Iterator[N
 
 
 @fault("network")
+async def narrow_link(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    bytes_per_s = random.choice([2_000, 10_000, 50_000])
+    with limiting_bandwidth(nemesis, node, bytes_per_s):
+        yield f"the links from {node} carry {bytes_per_s} bytes per second"
+
+
+@contextmanager
+def limiting_bandwidth(nemesis: Nemesis, node: Node, bytes_per_s: float) -> Iterator[None]:
+    """Limit the bandwidth for what a node sends to its peers during the block."""
+    links = _links_from(nemesis, node)
+    nemesis.loop.narrow_bytes_per_s.update(dict.fromkeys(links, bytes_per_s))
+    yield
+    for link in links:
+        del nemesis.loop.narrow_bytes_per_s[link]
+
+
+@fault("network")
 async def hung_connection(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     ends = [end for end in nemesis.loop.connections if end.machine is node.machine]
     links = [end for end in ends if end.other.machine] or ends

@@ -18,6 +18,7 @@ UNREPORTED = {
     "transfer": "the operator does it",
     "replace": "the operator does it",
     "hung_connection": "it does not last: the connection is reopened",
+    "narrow_link": "it delays only long messages",
     "reset_links": "it does not last: the connections are reopened",
     "reset_connections": "it does not last: the connections are reopened",
 }

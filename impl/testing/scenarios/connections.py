@@ -1,0 +1,125 @@
+"""Check that a healed cluster and its clients tell a slow connection from a dead one."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing, suppress
+from math import inf
+from random import Random
+
+from impl.client import Client
+from impl.errors import LockLost
+from impl.testing.checks import promptness, recovery
+from impl.testing.example.system_under_test import System
+from impl.testing.faults.catalog import limiting_bandwidth, reset_links_of
+from impl.testing.scenarios.availability import await_successor
+from impl.testing.simulator.clusters import agree
+from impl.testing.simulator.nodes import ServerNode
+
+KEYS = [b"absent %03d" % number + bytes(490) for number in range(100)]
+LONG_WRITE = b"DEL", *KEYS
+"""A long entry that leaves the state as small as the limits of an example need it."""
+LONG_BYTES = sum(map(len, KEYS))
+MOST_COPIES = 3
+"""No link may carry more bytes than so many copies of it, with all its other messages."""
+TRICKLE_BYTES_PER_S = 3000
+RECONNECT_S = 7.0
+"""Three keep-alives, and a new connection."""
+CALLER_S, CANCELLED = 0.5, 3
+"""A caller's own timeout, and how many requests one dead connection may cost it."""
+TTL_S = 3.0
+
+
+async def run(system: System, ending: str, node: ServerNode, random: Random) -> None:
+    """Run one of the ``CONNECTION_ENDINGS``."""
+    await promptness.check_prompt(system.loop, system.voters())
+    match ending:
+        case "long message":
+            await _send_long_message(system, node, random)
+        case "leader trickles":
+            await _trickle(system)
+        case "members' connections hang":
+            await _hang_links(system, random)
+        case "client's connection hangs":
+            await _hang_client(system, random)
+
+
+async def _send_long_message(system: System, node: ServerNode, random: Random) -> None:
+    """Send a write that takes longer than an election timeout on each link."""
+    loop, leader = system.loop, system.node("leader")
+    term, before = leader.raft.server.current_term, loop.sent_bytes.copy()
+    takes_s = random.choice([0.4, 0.7, 1.2])
+    system.note(f"{node} gets a write that takes {takes_s} s on each link")
+    system.injector.record("narrow_link", node)
+    loop.bytes_per_s = LONG_BYTES / takes_s
+    await asyncio.gather(node.ask(*LONG_WRITE), asyncio.sleep(2 * takes_s + 0.3))
+    loop.bytes_per_s = inf
+
+    has_stayed = leader.leads and leader.raft.server.current_term == term
+    assert has_stayed, f"a message that is still arriving deposes the leader: {leader}"
+    names = {*map(str, system.voters())}
+    for (source, to), size in (loop.sent_bytes - before).items():
+        assert not {source, to} <= names or size < MOST_COPIES * LONG_BYTES, (
+            f"a message that is still arriving is sent again: {source} sends {to} {size} bytes"
+        )
+
+
+async def _trickle(system: System) -> None:
+    """Let a long message of the leader hardly move. The others must elect a successor."""
+    leader = system.node("leader")
+    others = [node for node in system.voters() if node is not leader]
+    system.note(fault := f"the links from {leader} only trickle")
+    system.injector.record("narrow_link", leader)
+    with limiting_bandwidth(system.injector.nemesis, leader, TRICKLE_BYTES_PER_S):
+        await asyncio.gather(leader.ask(*LONG_WRITE), await_successor(system, others, fault))
+    reset_links_of(system.loop, leader)
+
+
+async def _hang_links(system: System, random: Random) -> None:
+    """Let a firewall forget some or all connections between members, while new ones work."""
+    machines, share = {node.machine for node in system.voters()}, random.choice([0.2, 1])
+    links = [end for end in system.loop.connections if {end.machine, end.other.machine} <= machines]
+    dropped = [end for end in links if random.random() < share]
+    system.note(f"{len(dropped)} ends of connections between members hang")
+    system.injector.record("hung_connection", system.node("leader"))
+    for end in dropped:
+        end.hangs = True
+
+    def kept() -> list[str]:
+        ends = [end for end in dropped if not (end.is_closing() or end.other.is_closing())]
+        return [end.machine.name for end in ends if end.machine]
+
+    await recovery.check_clears(system.loop, "a member keeps a dead connection", kept, RECONNECT_S)
+    await agree(system.loop, system.voters())
+
+
+async def _hang_client(system: System, random: Random) -> None:
+    """Let a firewall forget the connection of a client that cancels requests, or holds a lock."""
+    addresses = [f"127.0.0.1:{node.clients}" for node in system.voters()]
+    with closing(Client(addresses, attempt_s=TTL_S)) as client:
+        if system.limits.store.quota or random.random() < 0.5:
+            await client.get("probe")
+            _hang_connections_of_clients(system)
+            assert await _reads_in_time(client), "a client keeps a dead connection"
+            return
+        try:
+            async with client.lock("of a client whose connection hangs", ttl_s=TTL_S):
+                _hang_connections_of_clients(system)
+                await asyncio.sleep(TTL_S)
+        except LockLost:
+            raise AssertionError("one dead connection costs a client its lock") from None
+
+
+def _hang_connections_of_clients(system: System) -> None:
+    system.note("the connections of all clients hang")
+    for end in system.loop.connections:
+        end.hangs |= end.machine is None
+
+
+async def _reads_in_time(client: Client) -> bool:
+    for _ in range(CANCELLED):
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CALLER_S):
+                await client.get("probe")
+            return True
+    return False
