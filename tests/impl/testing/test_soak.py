@@ -58,3 +58,13 @@ def test_the_soak_run_kills_a_mutant_server(mutant: str) -> None:
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1
     assert any(symptom in found.stderr for symptom in SYMPTOMS[mutant]), found.stderr
+
+
+def test_the_soak_on_separate_hosts_says_what_it_needs(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "tests.soak", "--hosts"]
+    done = subprocess.run(
+        command, cwd=ROOT, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False
+    )
+    (line,) = done.stderr.splitlines()
+    assert done.returncode == 1
+    assert line.startswith("--hosts needs ")
