@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Raw, msgpack
 
-from impl.consensus.transport.wire import Frames
+from impl.consensus.transport.wire import Frames, position_in
 from impl.testing.simulator.network import NetworkLoop
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Machine
@@ -38,6 +38,8 @@ class EarlierVersions:
         if receiver not in self._earlier or sender not in self._members:
             return
         for body in filter(None, Frames(len(data)).feed(data)):
+            if position_in(body) is not None:
+                continue  # receipts are announced in offers, whatever the version
             name = msgpack.decode(msgpack.decode(body, type=list[Raw])[0])
             if isinstance(name, str) and name not in RELEASED_MESSAGES:  # a greeting has no name
                 self._errors.append(f"an earlier version is sent an unknown message: {name}")

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
 from math import inf
 from random import Random
 
@@ -12,7 +13,9 @@ from impl.errors import LockLost
 from impl.testing.checks import promptness, recovery
 from impl.testing.example.system_under_test import System
 from impl.testing.faults.catalog import limiting_bandwidth, reset_links_of
+from impl.testing.faults.injection import ELECTION_S
 from impl.testing.scenarios.availability import await_successor
+from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import agree
 from impl.testing.simulator.nodes import ServerNode
 
@@ -34,8 +37,12 @@ async def run(system: System, ending: str, node: ServerNode, random: Random) -> 
     """Run one of the ``CONNECTION_ENDINGS``."""
     await promptness.check_prompt(system.loop, system.voters())
     match ending:
+        case "long message" if random.random() < 0.5:
+            async with _on_slow_links(system, random):
+                system.note(f"{node} gets a long write")
+                await node.ask(*LONG_WRITE)
         case "long message":
-            await _send_long_message(system, node, random)
+            await _catch_up_with_new_leader(system, random)
         case "leader trickles":
             await _trickle(system)
         case "members' connections hang":
@@ -44,15 +51,30 @@ async def run(system: System, ending: str, node: ServerNode, random: Random) -> 
             await _hang_client(system, random)
 
 
-async def _send_long_message(system: System, node: ServerNode, random: Random) -> None:
-    """Send a write that takes longer than an election timeout on each link."""
+async def _catch_up_with_new_leader(system: System, random: Random) -> None:
+    """Let a follower lack a long entry, of which its leader knows nothing yet."""
+    leader = system.node("leader")
+    behind, successor = random.sample([n for n in system.voters() if n is not leader], 2)
+    async with system.injector.during("drop_messages", behind, random):
+        await leader.ask(*LONG_WRITE)
+        await system.operator.transfer(successor)
+        await until(system.loop, lambda: successor.leads, ELECTION_S)
+        await promptness.check_prompt(system.loop, [leader, successor])
+    async with _on_slow_links(system, random):
+        system.note(f"{behind} catches up")
+
+
+@asynccontextmanager
+async def _on_slow_links(system: System, random: Random) -> AsyncIterator[None]:
+    """Let a long message take longer than an election timeout, and check that it does no harm."""
     loop, leader = system.loop, system.node("leader")
     term, before = leader.raft.server.current_term, loop.sent_bytes.copy()
     takes_s = random.choice([0.4, 0.7, 1.2])
-    system.note(f"{node} gets a write that takes {takes_s} s on each link")
-    system.injector.record("narrow_link", node)
-    loop.bytes_per_s = LONG_BYTES / takes_s
-    await asyncio.gather(node.ask(*LONG_WRITE), asyncio.sleep(2 * takes_s + 0.3))
+    system.note(f"a long message takes {takes_s} s on each link")
+    system.injector.record("narrow_link", leader)
+    loop.bytes_per_s, until_s = LONG_BYTES / takes_s, loop.now + 2 * takes_s + 0.3
+    yield
+    await asyncio.sleep(until_s - loop.now)
     loop.bytes_per_s = inf
 
     has_stayed = leader.leads and leader.raft.server.current_term == term
