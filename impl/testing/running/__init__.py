@@ -6,6 +6,7 @@
 ``replay``          repeats them
 ``shrinking``       deletes those that a failure does not need
 ``saved_failures``  keeps the rest in the example database
+``plain_pickle``    stores their arguments without running code
 ``workers``         runs examples on all cores
 ``internals``       all uses of the private names of Hypothesis
 """
