@@ -56,7 +56,15 @@ class Storage:
             PRAGMA synchronous = FULL;        -- a commit waits for the disk
             CREATE TABLE IF NOT EXISTS state AS SELECT 0 AS term, NULL AS vote;
             CREATE TABLE IF NOT EXISTS log (position INTEGER PRIMARY KEY, entry BLOB);
+            CREATE TABLE IF NOT EXISTS cluster AS SELECT NULL AS ports;
         """)
+
+    def check_ports(self, ports: str) -> None:
+        """Exit unless these are the first start's ports: a majority of others could lose writes."""
+        with self.db:
+            self.db.execute("UPDATE cluster SET ports = ? WHERE ports IS NULL", (ports,))
+        if (first := self.db.execute("SELECT ports FROM cluster").fetchone()[0]) != ports:
+            sys.exit(f"this server's file belongs to the ports {first}: give those, in this order")
 
     def load(self, me: ServerId, members: Iterable[ServerId]) -> Server:
         """Return the server as it starts, for the first time or after a crash."""
@@ -157,7 +165,7 @@ class Service:
     """Connects a node to its peers, its clients and its timers."""
 
     def __init__(self, me: ServerId, storage: Storage, ports: list[int]) -> None:
-        self.me, self.port = me, ports[me - 1]
+        self.me, self.ports = me, ports
         self.urls = {ServerId(i): f"http://{HOST}:{port}" for i, port in enumerate(ports, start=1)}
         self.outboxes = {i: asyncio.Queue[Message](QUEUED_MESSAGES) for i in self.urls if i != me}
         self.timer: asyncio.TimerHandle | None = None
@@ -165,14 +173,15 @@ class Service:
 
     async def run(self) -> None:
         """Serve for ever."""
-        self.node.handle(events.Restart())
         app = web.Application(client_max_size=2 * BATCH_ENTRIES * COMMAND_BYTES)
         app.router.add_post("/raft/{source}", self.on_peer)
         app.router.add_get("/keys/{key:.+}", self.on_client)
         app.router.add_put("/keys/{key:.+}", self.on_client)
         runner = web.AppRunner(app)
         await runner.setup()
-        await web.TCPSite(runner, HOST, self.port).start()
+        await web.TCPSite(runner, HOST, self.ports[self.me - 1]).start()
+        self.node.storage.check_ports(" ".join(map(str, self.ports)))
+        self.node.handle(events.Restart())
         print(f"server {self.me} listens at {self.urls[self.me]}", file=sys.stderr)
         await asyncio.gather(self.tick(), *map(self.deliver_to, self.outboxes))
 

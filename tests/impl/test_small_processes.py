@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sqlite3
 import subprocess
 import sys
 from contextlib import closing
@@ -89,3 +90,22 @@ def test_a_single_server_answers_and_refuses_malformed_requests(tmp_path):
         second = subprocess.run(servers.command(1), cwd=ROOT, capture_output=True, text=True)
         assert (second.returncode, len(second.stderr.splitlines())) == (1, 1)
         assert servers.succeed("GET", "a=b%20%C3%A9/c") == b"\xff=\0"
+
+
+@pytest.mark.parametrize("is_of_release_0_8", [False, True])
+def test_a_server_refuses_another_list_of_ports(tmp_path, is_of_release_0_8):
+    with Servers(tmp_path, 1) as servers:
+        servers.succeed("PUT", "key", b"value")
+        servers.kill(1)
+        if is_of_release_0_8:
+            with closing(sqlite3.connect(tmp_path / "1.db")) as db:
+                db.execute("DROP TABLE cluster")
+            servers.start(1)
+            assert servers.succeed("GET", "key") == b"value"
+            servers.kill(1)
+        longer = [*servers.command(1), str(free_port())]
+        done = subprocess.run(longer, cwd=ROOT, capture_output=True, text=True, timeout=60)
+        (line,) = done.stderr.splitlines()
+        assert (done.returncode, f"belongs to the ports {servers.ports[0]}:" in line) == (1, True)
+        servers.start(1)
+        assert servers.succeed("GET", "key") == b"value"
