@@ -34,6 +34,16 @@ class Situation(StrEnum):
     FORWARD_UNKNOWN = "forwarded write with unknown outcome"
     FORWARD_LOCATED = "forwarded write answered by log position"
 
+    # A leader fails during an exchange of several messages, and its successor has served.
+    DURING_REPLICATION = "leader replaced while a follower has uncommitted entries"
+    DURING_LOG_REPAIR = "leader replaced while it repairs a log"
+    DURING_SNAPSHOT = "leader replaced while it sends a snapshot"
+    DURING_LONG_MESSAGE = "leader replaced within a long message"
+    DURING_FORWARD = "leader replaced during a forwarded write"
+    DURING_READ = "leader replaced during a follower's read"
+    DURING_TRANSFER = "leader replaced during a leadership transfer"
+    DURING_JOINT = "leader replaced in a joint configuration"
+
     SESSION_RETRY = "session retried a request"
     SESSION_EXPIRED = "session evicted"
     SCRIPT = "script wrote"

@@ -3,6 +3,7 @@
 ``endings``       how an example ends
 ``availability``  the others serve while one node fails
 ``connections``   slow connections are told from dead ones
+``exchanges``     a leader fails for good in the middle of an exchange
 ``corruption``    corrupt files
 ``intruders``     programs that are no members, among them a stale leader and the impostors
 ``impostors``     stale copies, duplicates and strangers amid other faults

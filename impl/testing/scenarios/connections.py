@@ -17,7 +17,6 @@ from impl.testing.faults.injection import ELECTION_S
 from impl.testing.scenarios.availability import await_successor
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import agree
-from impl.testing.simulator.nodes import ServerNode
 
 KEYS = [b"absent %03d" % number + bytes(490) for number in range(100)]
 LONG_WRITE = b"DEL", *KEYS
@@ -33,11 +32,12 @@ CALLER_S, CANCELLED = 0.5, 3
 TTL_S = 3.0
 
 
-async def run(system: System, ending: str, node: ServerNode, random: Random) -> None:
+async def run(system: System, ending: str, random: Random) -> None:
     """Run one of the ``CONNECTION_ENDINGS``."""
     await promptness.check_prompt(system.loop, system.voters())
     match ending:
         case "long message" if random.random() < 0.5:
+            node = random.choice(system.voters())
             async with _on_slow_links(system, random):
                 system.note(f"{node} gets a long write")
                 await node.ask(*LONG_WRITE)
