@@ -62,11 +62,16 @@ class Scope:
         return not self.of_kind(*PLURALS)
 
     @property
+    def is_counted(self) -> bool:
+        """Whether a verdict gives the number of the checked properties."""
+        return not self.has_every_property and len(self.checked) > MOST_NAMES
+
+    @property
     def properties(self) -> str:
         """What was checked, in words."""
         if self.has_every_property:
             return "every property"
-        if len(self.checked) > MOST_NAMES:
+        if self.is_counted:
             return f"{len(self.checked)} properties"
         return _listed(self.checked or [NO_EXCEPTION.name])
 
