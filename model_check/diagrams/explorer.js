@@ -70,7 +70,10 @@ const Explorer = {
       .join("; ");
     const all = data.properties.length;
     this.list("properties", `${all - violations.length} of ${all} properties hold`, data.properties);
-    const bounds = data.bounds.map((sentence) => sentence.split(":")[0]).join(", ");
+    const bounds = data.bounds
+      .map((sentence) => sentence.split(":")[0])
+      .filter((name) => name !== "requests") // its sentence has no number to show
+      .join(", ");
     this.list("bounds", `bounds: ${bounds}`, data.bounds);
     const past = { path: "past", faults: "", choices: [] }; // among the recorded steps of real nodes
     const shown = at < data.begun ? past : this.displayed();

@@ -52,7 +52,9 @@ const Run = {
       return item;
     });
     const rows = "The outlined row took the last step. Step 4+1 follows step 4, and only sends.";
-    byId("legend").replaceChildren(...symbols, `${rows} ${data.notation}`);
+    const notation = document.createElement("details");
+    notation.append(element("summary", "Notation"), `${rows} ${data.notation}`);
+    byId("legend").replaceChildren(...symbols, notation);
     this.go(at ?? data.steps.length);
   },
 
