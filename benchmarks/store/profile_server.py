@@ -139,6 +139,10 @@ class Member:
         journal._chain(bytes(16), 1, body)
         self.calls.append(durable)
 
+    def is_sending(self, to: ServerId) -> bool:
+        """Return false, since each message arrives whole."""
+        return False
+
     def send(self, to: ServerId, message: PeerMessage) -> bool:
         """Queue a message, encoding it only once if it goes to several peers."""
         last, frame = self._last

@@ -126,15 +126,13 @@ def _types(draw, depth, is_hashable, is_well_typed):
 
 
 def overlaps_a_sequence(*hints):
-    """Return whether a union would have a ``Sequence`` and another type for the same values.
+    """Return whether a union would have a ``Sequence`` and another type for the same tuples.
 
     The manual states this limit, and ``test_codec`` has a case for each of its refusals.
     """
     members = get_args(Union[(*hints, None)])
     origins = [get_origin(member) for member in members]
-    as_lists = {repr(member).replace("collections.abc.Sequence", "list") for member in members}
-    shares_tuples = origins.count(Sequence) > 1 or {Sequence, tuple} <= {*origins}
-    return shares_tuples or len(as_lists) < len(members)
+    return origins.count(Sequence) > 1 or {Sequence, tuple} <= {*origins}
 
 
 def are_equal(one, other):
