@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 from impl.testing.checks import promptness
 from impl.testing.example.system_under_test import System
-from impl.testing.faults.catalog import reset_links_of
 from impl.testing.faults.injection import ELECTION_S, REACTION_S
 from impl.testing.faults.points import Point
 from impl.testing.observation.situations import Situation
@@ -102,13 +101,13 @@ async def interrupt(system: System, situation: Situation, random: Random) -> Non
     work = asyncio.create_task(exchange.begin(system, follower))
     if not exchange.points:  # a part of a message is no point
         await asyncio.sleep(random.uniform(0.2, 0.8) * LONG_S)
+        for end in system.loop.connections:  # the simulator would deliver the rest after any fault
+            end.hangs |= end.machine is leader.machine and end.other.machine is not None
     elif not await _reach_point(system, follower, exchange.points, random):
         await work
         return
     system.loop.bytes_per_s = inf
     async with system.injector.during(random.choice(FAULTS), leader, random) as description:
-        if not exchange.points:
-            reset_links_of(system.loop, leader)  # the simulator would still deliver the rest
         await _move_on(system, leader, description, random)
         system.timeline.reach(situation)
     await work

@@ -87,6 +87,22 @@ def test_release_0_8_which_ignores_the_form_reaches_the_same_state():
     assert state_after(schema, calls).cards == {"a": ["urgent"], "b": []}
 
 
+def test_a_sentinel_keeps_its_identity_and_a_table_may_be_filled_after_the_class():
+    missing, table = object(), {}
+
+    @dataclass
+    class Shop:
+        seen: list[bool] = field(default_factory=list)
+
+        @command
+        def look(self, note: str | None = missing, prices: dict[str, int] = table) -> None:
+            self.seen += [note is missing, prices == {"tea": 1}]
+
+    table["tea"] = 1
+    schema = Schema(Shop)
+    assert state_after(schema, [schema.commands["look"].encode((), {})]).seen == [True, True]
+
+
 def test_a_version_without_the_parameter_reads_a_call_that_omits_it():
     @dataclass
     class Board:
