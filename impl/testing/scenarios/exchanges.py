@@ -55,7 +55,11 @@ async def _miss_compaction(system: System, follower: ServerNode) -> None:
     async with system.injector.during("drop_messages", follower, Random(0)):
         for _ in range(writes):
             await system.traffic.request(system.node("leader"), system.traffic.writing(b"t1"))
-        await system.injector.write_and_compact(system.node("leader"), 0)
+        # The next leader needs a snapshot too, the same or another, or it would send entries.
+        between = system.details("writes between snapshots").choice([0, 2, 2])
+        for node in system.voters():
+            if node is not follower:
+                await system.injector.write_and_compact(node, between)
 
 
 async def _write_long(system: System, _: ServerNode) -> None:
@@ -142,4 +146,5 @@ async def _move_on(system: System, leader: ServerNode, fault: str, random: Rando
     if random.random() < 0.5:
         await system.injector.write_and_compact(successor, 4)
     if not system.operator.maintenance.locked():  # else the operator waits for the members
+        await system.make_room()
         await promptness.check_prompt(system.loop, [n for n in system.voters() if n in others])
