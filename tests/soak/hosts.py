@@ -81,6 +81,7 @@ class Hosts:
 
     def place(self, node: Node) -> None:
         member, pipe = node.member, subprocess.PIPE
+        self._remove(member)
         hold = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
         holder = self._holders[member] = subprocess.Popen(hold, stdin=pipe, stdout=pipe)
         assert holder.stdout is not None
@@ -140,8 +141,12 @@ class Hosts:
             "nft", "-f", "-", text="".join(f"add element soak forgotten {{ {e} }}\n" for e in ends)
         )
 
-    def close(self) -> None:
-        for member, holder in self._holders.items():
+    def _remove(self, member: int) -> None:
+        if holder := self._holders.pop(member, None):
             _run("ip", "link", "delete", f"to{member}")
             holder.communicate()
+
+    def close(self) -> None:
+        for member in [*self._holders]:
+            self._remove(member)
         _run("nft", "delete", "table", "soak")

@@ -19,7 +19,7 @@ class Network(Protocol):
     """All messages in flight have arrived after this time without a fault."""
 
     def place(self, node: Node) -> None:
-        """Give a new node its addresses."""
+        """Give a new node its addresses. It may have the number of one that was removed."""
 
     async def attach(self, node: Node) -> None:
         """Make a node reachable, before each of its starts."""

@@ -30,6 +30,8 @@ class Proxies:
         self._slow: set[Link] = set()
 
     def place(self, node: Node) -> None:
+        if former := self._servers.pop(node.member, None):
+            former.close()
         one, other = choose_ports(2, self._port)
         self._port = other.clients + 1
         node.peers, node.clients, node.http = one.peers, one.clients, other.clients
