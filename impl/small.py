@@ -61,8 +61,8 @@ class Storage:
 
     def check_ports(self, ports: str) -> None:
         """Exit unless these are the first start's ports: a majority of others could lose writes."""
-        with self.db:
-            self.db.execute("UPDATE cluster SET ports = ? WHERE ports IS NULL", (ports,))
+        self.db.execute("UPDATE cluster SET ports = ? WHERE ports IS NULL", (ports,))
+        self.db.commit()
         if (first := self.db.execute("SELECT ports FROM cluster").fetchone()[0]) != ports:
             sys.exit(f"this server's file belongs to the ports {first}: give those, in this order")
 

@@ -107,5 +107,5 @@ def test_a_missing_dependency_prints_how_to_install_it() -> None:
     command = [sys.executable, "-S", "-m", "impl", "cluster", "up"]  # without site-packages
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1
-    assert found.stderr.startswith("No module named 'click': install")
+    assert found.stderr.startswith("No module named 'click': in the clone, run")
     assert found.stderr.count("\n") == 1
