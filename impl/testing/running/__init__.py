@@ -6,7 +6,7 @@
 ``replay``          repeats them
 ``shrinking``       deletes those that a failure does not need
 ``saved_failures``  keeps the rest in the example database
-``plain_pickle``    stores their arguments without running code
+``plain_pickle``    stores their arguments, and loads only classes of values
 ``workers``         runs examples on all cores
 ``internals``       all uses of the private names of Hypothesis
 """

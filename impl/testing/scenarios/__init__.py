@@ -2,7 +2,7 @@
 
 ``endings``       how an example ends
 ``availability``  the others serve while one node fails
-``connections``   slow connections are told from dead ones
+``connections``   slow links, and connections that hang
 ``exchanges``     a leader fails for good in the middle of an exchange
 ``corruption``    corrupt files
 ``intruders``     programs that are no members, among them a stale leader and the impostors
