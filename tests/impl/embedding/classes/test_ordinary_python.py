@@ -4,7 +4,7 @@ import enum
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, make_dataclass
 from decimal import Decimal
-from typing import Generic, LiteralString, Optional, Self, TypeVar, Union
+from typing import Any, Generic, List, LiteralString, Optional, Self, TypeVar, Union  # noqa: UP035
 
 import pytest
 from hypothesis import settings
@@ -182,6 +182,8 @@ WORKING = {
     "LiteralString": (taking(LiteralString), "a"),
     "Sequence | list": (taking(Sequence[int] | list[int]), [1]),
     "list | Sequence": (taking(list[int] | Sequence[int]), (1,)),
+    "Sequence | bare list": (taking(Sequence[Any] | list), [1]),
+    "old spellings": (taking(Sequence[List[int]] | list[list[int]]), ([1],)),  # noqa: UP006
     "Mapping | dict": (taking(Mapping[str, int] | dict[str, int]), {"a": 1}),
 }
 
@@ -229,6 +231,7 @@ def test_a_job_waits_for_the_members_that_take_the_variable_for_any():
         (lambda: Schema(queue_class()[Job]), "define a subclass of it"),
         (lambda: Schema(taking(Self)), "name the class, in quotes"),
         (lambda: codec_of(Endless, globals()), "contains itself outside of a list"),
+        (lambda: codec_of(list[Sequence[int]] | list[list[int]]), "keep only the more general"),
     ],
 )
 def test_another_annotation_gets_a_remedy(build, remedy):
