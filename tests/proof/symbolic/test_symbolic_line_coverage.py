@@ -5,6 +5,8 @@ from __future__ import annotations
 import dis
 import linecache
 import random
+from collections import deque
+from collections.abc import Iterator
 from types import CodeType
 
 import pytest
@@ -17,6 +19,7 @@ from model_check.raft.proof.symbolic.execution.values import ME, new, old, size
 from model_check.raft.proof.symbolic.inputs.server import IN_FORCE, TARGET, S
 from model_check.raft.proof.symbolic.lift import production
 from model_check.raft.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
+from model_check.raft.proof.term_cache import cached_terms
 from tests.proof.symbolic.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]
@@ -64,41 +67,69 @@ def tracked_items_decide(path):
     return z3.And([each for each in constants if each.decl().name().startswith("all others, too")])
 
 
-def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[Line]:
-    """Return the missing lines that concrete replays of this event's paths execute."""
-    proof, pending, found = proof_of(Subject(profile)), [()], set()
+def replays(profile: str, event: str, missing: set[Line], *conditions) -> Iterator[set[Line]]:
+    """Yield, for each path of an event, the missing lines that its concrete replay executes."""
+    proof, pending = proof_of(Subject(profile)), [()]
     paths, number = proof.explorer(event).paths(pending), 0
-    while missing - found:
+    while missing:
         with executed(lines := []):
             ended = next(paths, None)
         if ended is None:
             break
         number += 1
         random.Random(number).shuffle(pending)
-        adds = {(line.file, line.number) for line in lines} & (missing - found)
+        adds = {(line.file, line.number) for line in lines} & missing
         if ended.error is not None or ended.path.names["it is among them"] or not adds:
-            continue  # infeasible, about an untracked request, or no new line
-        real = values(
-            ended, HAS_MEMBERS, IS_TRANSFER, tracked_items_decide(ended.path), *conditions
-        )
-        if real is None:
-            continue
+            yield set()  # infeasible, about an untracked request, or no new line
+        else:
+            yield replay(profile, event, ended, conditions) & missing
+
+
+def replay(profile: str, event: str, ended, conditions) -> set[Line]:
+    """Compare a path with a concrete step along it, and return the lines of that step."""
+    real = values(ended, HAS_MEMBERS, IS_TRANSFER, tracked_items_decide(ended.path), *conditions)
+    if real is None:
+        return set()
+    with real:
+        before, happened = map(real.real, ended.path.notes["given"])
+        predicted = [real.real(effect) for effect in ended.result.effects]
+    real_step = proof_of(Subject(profile)).real_step
+    with executed(lines := []):
+        after, effects = real_step(PROFILES[profile], before, happened)
+    if not is_subsequence(predicted, effects):  # the path tracks one peer for all
+        is_open = any(line.function == "first_of_term" for line in lines)
+        is_open |= "match_indices" in functions_of(event)
+        assert is_open, "only the contracts of agreed_index and first_of_term leave a choice"
+        return set()
+    is_whole = set(map(type, predicted)) == set(map(type, effects))
+    if is_whole and not skips_a_rule(ended):
         with real:
-            before, happened = map(real.real, ended.path.notes["given"])
-            predicted = [real.real(effect) for effect in ended.result.effects]
-        with executed(lines := []):
-            after, effects = proof.real_step(PROFILES[profile], before, happened)
-        if not is_subsequence(predicted, effects):  # the path tracks one peer for all
-            is_open = any(line.function == "first_of_term" for line in lines)
-            is_open |= "match_indices" in functions_of(event)
-            assert is_open, "only the contracts of agreed_index and first_of_term leave a choice"
-            continue
-        is_whole = set(map(type, predicted)) == set(map(type, effects))
-        if is_whole and not skips_a_rule(ended):
-            with real:
-                assert real.real(ended.result.after) == after
-        found |= {(line.file, line.number) for line in lines} & missing
+            assert real.real(ended.result.after) == after
+    return {(line.file, line.number) for line in lines}
+
+
+@cached_terms()
+def replayed_in_turns(wanted: dict[tuple[str, str], set[Line]], *conditions) -> set[Line]:
+    """Return which lines concrete replays execute, of those wanted of each profile and event.
+
+    Events share functions. One at a time, each would search all its paths for the others' lines.
+    """
+    missing = {subject: set(lines) for subject, lines in wanted.items()}
+    turns = deque(replays(*subject, lines, *conditions) for subject, lines in missing.items())
+    found = set()
+    while turns:
+        turn = turns.popleft()
+        if (new := next(turn, None)) is not None:
+            found |= new
+            for lines in missing.values():
+                lines.difference_update(new)
+            turns.append(turn)
     return found
+
+
+def replayed(profile: str, event: str, wanted: set[Line], *conditions) -> set[Line]:
+    """Return the wanted lines that concrete replays of this event's paths execute."""
+    return replayed_in_turns({(profile, event): wanted}, *conditions)
 
 
 def replayed_with_a_retry_term() -> set[Line]:
@@ -176,10 +207,12 @@ def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
     waits_to_be_added = size(old(IN_FORCE)) == 0  # an example has members unless it is told not to
     missing -= replayed("paper", "ElectionTimeout", of_rules["is_outside"], waits_to_be_added)
     missing -= replayed_with_a_retry_term()
+    wanted = {}
     for profile in ("server", "paper"):
         for event in ALL:
             of_it = set().union(*(of_rules.get(name, set()) for name in functions_of(event)))
             if event == "become_leader":  # it skips this rule, whose own examples do not call it
                 of_it |= of_rules["with_answers_of_new"]
-            missing -= replayed(profile, event, missing & of_it)
+            wanted[profile, event] = missing & of_it
+    missing -= replayed_in_turns(wanted)
     assert sorted(texts[line] for line in missing) == []
