@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, islice
 from string import ascii_lowercase
 
 from model_check.cli.prove.flags import Options
@@ -161,20 +161,22 @@ def list_lemmas() -> str:
 # --- Mutation testing of the proof --------------------------------------------------------------
 
 
-def first_unproved(theory: Theory, action: str | None, solve: Solver) -> str | None:
-    """Return the first obligation that is not proved, of one action or of all."""
-    lost = (o for o in obligations(theory, action) if solve(o).status != "proved")
-    return next((f"{o.lemma}, {o.action}" for o in lost), None)
+def counterpart(theory: Theory, other: Obligation) -> Iterator[Obligation]:
+    """Yield the theory's obligation for the same lemma and action as another's, if it has one."""
+    is_of_action = any(action.__name__ == other.action for action in theory.actions)
+    candidates = obligations(theory, other.action if is_of_action else None)
+    return islice((o for o in candidates if (o.lemma, o.action) == (other.lemma, other.action)), 1)
 
 
 def run_mutants(options: Options, solve: Solver) -> int:
     """Delete each guard and lemma in turn, and print the obligation that then fails.
 
     Every deletion must break one. Each query has ample time, so that none fails merely because the
-    machine is busy.
+    machine is busy. What a deletion has broken in one theory is tried first in the next.
     """
     print("| proof | deleted | no longer proved, among others |\n|---|---|---|")
     survived = 0
+    broken: dict[str, Obligation] = {}
     chosen = [THEORIES[name] for name in options.theory if name in THEORIES]
     for theory in chosen if options.theory else PARTS:
         deletions: list[tuple[str, Theory, str | None]] = [
@@ -186,10 +188,13 @@ def run_mutants(options: Options, solve: Solver) -> int:
             for lemma in (*theory.axioms, *theory.lemmas)
         ]
         for deleted, weak, action in deletions:
-            lost = first_unproved(weak, action, solve)
-            survived += lost is None
-            print(
-                f"| {theory.name} | {deleted} | {f'`{lost}`' if lost else '**none**'} |", flush=True
-            )
+            likely = counterpart(weak, broken[deleted]) if deleted in broken else ()
+            tried = chain(likely, obligations(weak, action))
+            if lost := next((o for o in tried if solve(o).status != "proved"), None):
+                broken[deleted] = lost
+            else:
+                survived += 1
+            cell = f"`{lost.lemma}, {lost.action}`" if lost else "**none**"
+            print(f"| {theory.name} | {deleted} | {cell} |", flush=True)
     print(f"\n{survived} could be deleted without breaking the proof")
     return EXIT_VIOLATED if survived else EXIT_OK
