@@ -442,6 +442,10 @@ class Blog:
         return f"{len(tags)} {price} {stage}"
 
     @command
+    def label(self, title: str, labels: list[str] = ["new"]) -> str:  # noqa: B006
+        return f"{title} {labels}"
+
+    @command
     def publish(self, article: Article) -> int:
         return len(article.tags)
 
@@ -501,6 +505,7 @@ class Queue:
 COMMON = {
     **{name: keeper(*each) for name, each in VALUES.items()},
     **{name: failing(each) for name, each in FAILURES.items()},
+    "mutable default": Program(Blog, [("label", ("Raft",), {})]),
 }
 LOCAL_DEFAULTS = {"local defaults": Program(Queue, [("add", (Job("report"), Visit("/")), {})])}
 """Release 0.6 refused this."""
