@@ -99,7 +99,7 @@ def replay(profile: str, event: str, ended, conditions) -> set[Line]:
     if not is_subsequence(predicted, effects):  # the path tracks one peer for all
         is_open = any(line.function == "first_of_term" for line in lines)
         is_open |= "match_indices" in functions_of(event)
-        assert is_open, "only the contracts of agreed_index and first_of_term leave a choice"
+        assert is_open, "only agreed_index and the bisect_left of first_of_term leave a choice"
         return set()
     is_whole = set(map(type, predicted)) == set(map(type, effects))
     if is_whole and not skips_a_rule(ended):

@@ -24,7 +24,6 @@ from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     CONFIGURATION,
     FOR_ALL,
-    INT,
     ME,
     Id,
     Members,
@@ -148,7 +147,6 @@ def any_successors(server: Any) -> Any:
 PARAMETERS: dict[str, dict[str, Any]] = {
     "agreed_index": {"configuration": Configuration, "index_of": Any},
     "match_indices": {"server": Server},
-    "first_of_term": {"log": Any, "term": Any},
     "successors": {"server": Server},
     "with_answer": {"server": Server, "follower": ServerId},
     "with_answers_of_new": {"server": Server, "configuration": Configuration},
@@ -293,7 +291,6 @@ PROPERTY_CONTRACTS: dict[str, Any] = {
 CONTRACTS: dict[str, Any] = {
     "agreed_index": agreed,
     "match_indices": with_end,
-    "first_of_term": lambda rule: lambda log, term: Num(path().fresh("first of term", INT)),
     "successors": lambda rule: any_successors,
     "advance_commit_index": unless_idle,
     "next_configuration": unless_idle,

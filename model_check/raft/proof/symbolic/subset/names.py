@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import bisect
 import builtins
 import dataclasses
 import linecache
@@ -63,6 +64,7 @@ REPLACED: dict[Any, Any] = {
     IndexOf: Namespace.of("IndexOf", of=tables.copied_table),
     vars(fast_replace)["replace"]: attributes.replace,
     dataclasses.replace: attributes.replace,
+    bisect.bisect_left: functions.insertion_point,
     typing.assert_never: functions.never,
 }
 """The functions and classes that the executor implements instead of executing them."""
