@@ -36,6 +36,8 @@ UNARY = (
     *("isinstance(V, tuple | list)", "isinstance(V, frozenset)", "isinstance(V, set)"),
     *("isinstance(V, Command)", "isinstance(V, NoOp)", "isinstance(V, (Configuration, Leader))"),
     *("isinstance(V, Role)", "isinstance(a, V)", "assert_never(V)", "max(*V)"),
+    *("bisect_left(V, a)", "bisect_left(V, a, key=lambda k: k.term)", "bisect_left((1, a), V)"),
+    *("bisect_left(log, a, key=V)", "bisect_left(log, a, key=lambda k: V)"),
 )
 BINARY = (
     *(f"V {op} W" for op in "+ - * // % | & ^ == != < <= > >= in is".split()),  # noqa: SIM905

@@ -57,6 +57,7 @@ from spec.state import (
 )
 
 HEADER = """\
+from bisect import bisect_left
 from typing import assert_never
 from spec._util.fast_replace import replace
 from spec.quorum import is_quorum, members, replicas_of
