@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields, is_dataclass
 from functools import partial
+from textwrap import wrap
 from types import FrameType
 from typing import Any
 
@@ -23,6 +24,7 @@ from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.proof.counterexample import expand_quantifiers
 from model_check.raft.proof.interruption import check
 from model_check.raft.proof.logic import member, subterms
+from model_check.raft.proof.protocol.lemmas import requests_match_logs
 from model_check.raft.proof.protocol.reads import WholeState
 from model_check.raft.proof.prover import resource_limit
 from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined
@@ -48,6 +50,7 @@ from model_check.raft.proof.symbolic.execution.values import (
     id_of,
     is_joint,
     made,
+    new,
     old,
     quorum,
     size,
@@ -66,15 +69,20 @@ from model_check.raft.proof.symbolic.inputs.server import (
     MESSAGE_ROUND,
     NEXT_INDEX,
     ROUND,
+    SERVER_LEMMAS,
     SOURCE,
     SUCCESSOR,
     TARGET,
     S,
+    by_lemma,
     follows,
     is_member,
 )
 from model_check.raft.proof.symbolic.obligations.step import PROVED, Obligation
-from spec.properties.base import Step
+from spec.options import SERVER as SERVER_OPTIONS
+from spec.options import Options
+from spec.properties.base import Step, Tier
+from spec.properties.catalog import PROPERTIES
 from spec.state import Command, Configuration, IndexOf, NoOp, Server
 
 CLUSTER = (ME, *z3.Consts("second third", SERVER))
@@ -159,7 +167,7 @@ def values(ended: CompletedPath, *more: Term) -> Values | None:
     """Return small values that satisfy the path condition and ``more``, or ``None``."""
     rules = [expand_quantifiers(rule, small_domain) for rule in ended.path.rules]
     facts = [*ended.path.facts, *more, *rules, *ended.path.notes.get("of examples", ())]
-    facts += [*realism_constraints(), *small_fields(facts)]
+    facts += [*realism_constraints(), *consistent_logs(), *small_fields(facts)]
     uses_ids = any(rule is ONE_ID_EACH for rule in ended.path.rules)
     facts += [*expand_definitions(facts), SMALL_IDS if uses_ids else USUAL_IDS]
     solver, found = z3.Solver(), None
@@ -246,6 +254,19 @@ def realism_constraints() -> Iterator[Term]:
         yield z3.Implies(i <= last, z3.And(here >= 1, here <= term, z3.Or(i == 1, before <= here)))
 
 
+def consistent_logs() -> Iterator[Term]:
+    """Yield what the lemmas say of log and request. Else a correct step could be refused."""
+    yield from (by_lemma(lemma, ME) for lemma in SERVER_LEMMAS)
+    for i in range(1, LARGEST + 1):
+        yield by_lemma(requests_match_logs, ME, MESSAGE, PLACES[i])
+        before, here = (S.governing(partial(S.entry_value, ME), PLACES[j]) for j in (i - 1, i))
+        is_kept = z3.And(here.index == before.index, here.configuration == before.configuration)
+        has_members = z3.And([size(half(here.configuration)) > 0 for half in (old, new)])
+        yield z3.Implies(
+            i <= S.last_index(ME), z3.And(z3.Or(here.index == i, is_kept), has_members)
+        )
+
+
 def preferences() -> Iterator[Term]:
     """Yield optional constraints that make a counterexample easier to read."""
     configurations = [S.entry_configuration(f(owner, i)) for i in PLACES for f, owner in VALUES]
@@ -259,6 +280,13 @@ def preferences() -> Iterator[Term]:
 
 
 # --- Describing a step --------------------------------------------------------------------------
+
+
+RAISES = "This concerns safety: no rule may raise an exception."
+IS_NOT_RAFT = (
+    "This concerns safety, whose proof needs each step to be one of the abstract protocol."
+)
+UNCONFIRMED = "note    no check rejects this step by itself, so it refutes nothing"
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,50 +312,61 @@ def find_example(
             with found:
                 before, event = map(found.real, ended.path.notes["given"])
                 chosen = found.real(options)
-            broken = replay_concretely(obligation, before, event, partial(step, chosen))
+            broken = replay_concretely(obligation, before, event, partial(step, chosen), chosen)
             if broken.is_refuted:
                 break
     return broken
 
 
-def replay_concretely(obligation: Obligation, before: Server, event: Any, step: Any) -> Example:
+def replay_concretely(
+    obligation: Obligation, before: Server, event: Any, step: Any, options: Options = SERVER_OPTIONS
+) -> Example:
     """Replay the step with the real rules, describe it, and apply the bounded checks."""
     lines: list[Line] = []
     try:
         with executed(lines):
             after, effects = step(before, event)
     except Exception as broken:
-        details, why = [], f"{type(broken).__name__}: {broken}"
+        details, why = [], refusal(f"{type(broken).__name__}: {broken}", RAISES)
     else:
         details = [f"changes {changes(before, after)}", *(f"effect  {show(e)}" for e in effects)]
-        why = rejection_reason(before, event, after, effects)
+        why = rejection_reasons(Step(before, event, after, effects), options)
     there = [line for line in lines if obligation.written in line.text] or lines
     details = [f"before  {show(before)}", f"event   {show(event)}", *details]
-    details += [f"refused {why}"] if why else []
+    details += why or [UNCONFIRMED]
     return Example(
         [f"{obligation.name}{obligation.broken}", *details, f"line    {there[-1]}"], bool(why)
     )
 
 
-def rejection_reason(before: Server, event: Any, after: Server, effects: Any) -> str:
-    """Return why the model checker's checks reject a concrete step: refinement, or a property.
+def rejection_reasons(step: Step, options: Options) -> list[str]:
+    """Return why the model checker's checks reject a concrete step: refinement, or properties.
 
     The result is empty if they accept it or cannot decide.
     """
     try:
-        check_step(before, event, after, effects, Abstraction(WholeState))
+        check_step(step.before, step.event, step.after, step.effects, Abstraction(WholeState))
     except NotRefined as refused:
-        return str(refused)
+        return refusal(str(refused), IS_NOT_RAFT)
     except RULE_ERRORS:
         pass
-    step = Step(before, event, after, effects)
-    return ", ".join(prop.__name__ for prop in PROVED if prop(step) is False)
+    lines = []
+    for prop in PROPERTIES:
+        if prop.predicate in PROVED and prop.in_force(options) and prop.predicate(step) is False:
+            concern = "safety" if prop.tier is Tier.SAFETY else "only progress"
+            lines += refusal(prop.name, f"{prop.statement} This property concerns {concern}.")
+    return lines
+
+
+def refusal(reason: str, meaning: str) -> list[str]:
+    """Format why a step is refused, and below that what it means."""
+    return [f"refused {reason}", *(f"        {line}" for line in wrap(meaning, 84))]
 
 
 def changes(before: Server, after: Server) -> str:
     """Describe the fields that a step changes."""
     parts = [(f.name, getattr(before, f.name), getattr(after, f.name)) for f in fields(Server)]
-    return ", ".join(f"{name}={show(new)}" for name, old, new in parts if new != old) or "nothing"
+    return ", ".join(f"{name}={show(now)}" for name, was, now in parts if now != was) or "nothing"
 
 
 show = RaftModel(parse_setup("--servers 3")).show
