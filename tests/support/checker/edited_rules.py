@@ -17,11 +17,20 @@ variant.Climb = lambda **given: whole_climb(**{**given, "lines": None, "prove": 
 """A prelude for a part of the ladder, which cannot run every line."""
 
 
-def run_variant(folder, patches, prelude=""):
-    """Run ``prelude`` and then the command; return the finished process and the JSON."""
+def copy_with(folder, patches):
+    """Make a tree with an edited ``spec``. A patch without old text appends to its file."""
     shutil.copytree(ROOT / "spec", folder / "spec", ignore=NOT_COPIED)
     (folder / "model_check").symlink_to(ROOT / "model_check")
-    apply(patches, folder)
+    apply([patch for patch in patches if patch.old], folder)
+    for patch in patches:
+        if not patch.old:
+            with (folder / patch.file).open("a", encoding="utf-8") as file:
+                file.write(patch.new)
+
+
+def run_variant(folder, patches, prelude=""):
+    """Run ``prelude`` and then the command; return the finished process and the JSON."""
+    copy_with(folder, patches)
     program = f"{prelude}\nfrom model_check.__main__ import run\nrun()"
     command = [sys.executable, "-c", program, "--variant", "--require-proof", "--workers", "1"]
     command += ["--json", "out.json"]

@@ -107,6 +107,31 @@ STATEMENTS = [
     "try:\n    a = m[x]\nexcept KeyError:\n    a = <number>",
     "while a > 0:\n    a -= 1",
 ]  # fmt: skip
+OF_INVARIANTS = {
+    "number": [
+        "max(range(<number>, <number>), default=0)",
+        "next(($ for $ in range(<number>, <number>, -1) if <truth:number>), 2)",
+        "next(map(lambda $: <number:number>, reversed(range(<number>))), 2)",
+    ],
+    "truth": [
+        *("all(<truth:number> for $ in range(<number>))", "any(<truth:server> for $ in <set>)"),
+        "any(log[$].term == <number:number> for $ in range(<number>, len(log)))",
+        *("all($.term <= n.term for $, n in pairwise(<entries>))", "<payload> is <payload>"),
+        "any($ != n for $, n in zip(<entries>, <entries>, strict=<truth>))",
+        "all(n.term > <number:server> for $ in <set> for n in <entries>)",
+    ],
+}  # fmt: skip
+"""What only an invariant may use. ``in_common`` is compared alone: that takes z3 seconds."""
+LOOPS = [
+    "for $ in range(<number>):\n    if <truth:number>:\n        return <number:number>",
+    "for $ in <set>:\n    if <truth:server>:\n        continue\n    return <truth:server>",
+    "for n in <entries>:\n    $ = n.term\n    if <truth:number>:\n        return $",
+    "for n in <entries>:\n    if n.term < a:\n        return 0\n    a = n.term",
+    "for n in <entries>:\n    b = n.term\n    if <truth>:\n        return",
+    "for n in <entries>:\n    if n.term:\n        break\n    return <number>",
+    "for $ in (a, b):\n    a += $\n    if <truth:number>:\n        return a",
+    "for n in log:\n  for $ in range(<number>):\n    if $ < n.term:\n      continue\n    return $",
+]
 HELPERS = """
 SEEN = set()
 CALLS = 0
@@ -125,8 +150,10 @@ def counts():
 """Functions for the rules to call: two with a wrong return type, and two that keep state."""
 
 
-def random_rule(seed: int) -> str:
+def random_rule(seed: int, *, as_invariant: bool = False) -> str:
     """Return the source of a module that defines ``rule``."""
+    more = OF_INVARIANTS if as_invariant else {}
+    forms = {kind: [*some, *more.get(kind, []) * 3] for kind, some in FORMS.items()}
     rng = random.Random(seed)
     names = {kind: [*known] for kind, known in VARIABLES.items()}
 
@@ -135,7 +162,7 @@ def random_rule(seed: int) -> str:
             kind = rng.choice([*FORMS])
         if depth == 0 or rng.random() < 0.25:
             return f"({rng.choice(scope[kind])})"
-        form = rng.choice(OUTSIDE if rng.random() < 0.03 else FORMS[kind])
+        form = rng.choice(OUTSIDE if rng.random() < 0.03 else forms[kind])
         return f"({filled(form, depth - 1, scope)})"
 
     def filled(form: str, depth: int, scope: dict[str, list[str]]) -> str:
@@ -150,7 +177,7 @@ def random_rule(seed: int) -> str:
 
     lines = []
     for number in range(rng.choice([0, 0, 1, 1, 2])):
-        statement, kind = rng.choice(STATEMENTS), rng.choice([*FORMS])
+        statement, kind = rng.choice(LOOPS if as_invariant else STATEMENTS), rng.choice([*FORMS])
         if "@" in statement:
             lines.append(f"v{number} = {expression(kind, 2, names)}")
             names[kind] += [f"v{number}"] * 4

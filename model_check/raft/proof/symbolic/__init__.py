@@ -10,6 +10,8 @@ Reading order:
 6. ``obligations``: what must hold on each path of a step
 7. ``coverage``: the checks that the proof misses no part of the rules
 8. ``prove_refinement``: proves the obligations of every path with a solver, in several processes
+9. ``invariants``: proves the functions of ``spec.invariants`` from the lemmas
+10. ``proved_properties``: which properties of ``spec`` a finished proof has proved
 
 For a path that stays open, ``concretize`` finds a small concrete counterexample, and
 ``unsupported`` explains an expression that the executor cannot run.

@@ -20,15 +20,24 @@ def explain(error: BaseException, *modules: str) -> list[str]:
     problem, instead = f"{type(error).__name__}: {error}", ""
     if isinstance(error, Unsupported):
         problem, instead = str(error), error.instead
+    if isinstance(error, NameError):
+        problem = (
+            "a variable that is unbound, or carries a value from one item of a loop to another"
+        )
+    return [
+        f"the executor does not support this: {problem}",
+        *line_of(error, *modules),
+        *[f"instead {instead}"] * bool(instead),
+    ]
+
+
+def line_of(error: BaseException, *modules: str) -> list[str]:
+    """Return the line of ``spec`` or of these modules that has raised an error, if any."""
     lines = [
-        Line(frame.f_code.co_filename, number, frame.f_code.co_name)
+        Line(frame.f_code.co_filename, number, frame.f_code.co_qualname.partition(".<")[0])
         for frame, number in traceback.walk_tb(error.__traceback__)
         if frame.f_globals.get("__name__", "").startswith(("spec.", *modules))
     ]
     if isinstance(error, Refused):
         lines.append(Line(*error.location))
-    return [
-        f"the executor does not support this: {problem}",
-        *(f"line    {line}" for line in lines[-1:]),
-        *[f"instead {instead}"] * bool(instead),
-    ]
+    return [f"line    {line}" for line in lines[-1:]]

@@ -87,6 +87,13 @@ Problem = tuple[int, str]
 """A line, and what is wrong in it."""
 
 
+@lru_cache(1)
+def executed_modules() -> frozenset[str]:
+    """Return the modules whose declarations are checked."""
+    files = files_of_spec()
+    return frozenset(module for first in EXECUTED for module in imported_by(first, files))
+
+
 def syntax_gaps(mutant: Mutant | None = None) -> list[str]:
     """Return each part of ``spec`` whose syntax is not listed, with its file and line."""
     try:

@@ -142,6 +142,10 @@ class Numbers(Seq):
     """A list of numbers of unknown length, as ``sorted`` returns it."""
 
 
+class Range(Seq):
+    """A ``range`` with symbolic bounds."""
+
+
 class Unseen(Flag):
     """The items of a collection that a path does not see."""
 

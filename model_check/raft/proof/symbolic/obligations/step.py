@@ -88,6 +88,15 @@ from spec.state import Candidate, Configuration, Leader, Server
 
 
 @dataclass(frozen=True, slots=True)
+class Statement:
+    """The property of ``spec`` that an obligation states."""
+
+    name: str
+    restatement: str = ""
+    """What the obligation says, unless it is the result of the property's own function."""
+
+
+@dataclass(frozen=True, slots=True)
 class Obligation:
     """A proof obligation: a formula that must hold at the end of a path."""
 
@@ -97,6 +106,7 @@ class Obligation:
     """Source text that locates the line of ``spec`` that could violate it."""
     broken: str = " is false"
     """The suffix of the failure message."""
+    states: Statement | None = None
 
     @property
     def is_trivial(self) -> bool:
@@ -352,6 +362,10 @@ SOURCE_HINTS = {
     "serve_read": "_answer(",
 }
 """For each action, source text that locates the corresponding line of ``spec``."""
+SERVED_READ = Statement(
+    "reads_are_linearizable",
+    "a read that is served by ReadIndex covers all that was committed before its round began",
+)
 
 
 def run(s: Any, calls: Iterable[Call]) -> tuple[Any, list[Obligation], list[Term]]:
@@ -360,9 +374,9 @@ def run(s: Any, calls: Iterable[Call]) -> tuple[Any, list[Obligation], list[Term
     following: list[Term] = []
     for action, arguments in calls:
         effect = action(s, *map(argument, arguments))
-        name = action.__name__
+        name, states = action.__name__, SERVED_READ if action is reading.serve_read else None
         obligations += [
-            Obligation(f"{name}: the guard {guard!r}", holds, SOURCE_HINTS[name])
+            Obligation(f"{name}: the guard {guard!r}", holds, SOURCE_HINTS[name], states=states)
             for guard, holds in effect.guards.items()
         ]
         following += effect.consequences().values()
@@ -532,7 +546,7 @@ def property_obligations(
             holds = z3.Not(condition_of(cases, bool))
         except Unmerged:  # the property may raise an exception
             holds = z3.BoolVal(False)
-        yield Obligation(prop.__name__, holds, line)
+        yield Obligation(prop.__name__, holds, line, states=Statement(prop.__name__))
 
 
 def read_is_not_forgotten(step: Step) -> Obligation:
@@ -550,7 +564,9 @@ def read_is_not_forgotten(step: Step) -> Obligation:
     )
     must_wait = z3.And(waited, z3.Or(IS_ASKED_HERE, leads_on), not isinstance(event, Restart))
     holds = z3.Implies(must_wait, waits(after.role) != is_answered_now)
-    return Obligation(reads_are_not_forgotten.__name__, holds, "return ")
+    name = reads_are_not_forgotten.__name__
+    restated = Statement(name, "one arbitrary read keeps waiting or is answered")
+    return Obligation(name, holds, "return ", states=restated)
 
 
 def waits(role: Any) -> Term:

@@ -68,7 +68,6 @@ REPLACED: dict[Any, Any] = {
     typing.assert_never: functions.never,
 }
 """The functions and classes that the executor implements instead of executing them."""
-ALLOWED_BUILTINS = ", ".join(sorted(each.__name__ for each in BUILTINS))
 
 
 class Refused(Unsupported):
@@ -84,6 +83,7 @@ class Rules:
 
     translator = Translator
     operations = OPERATIONS
+    built_ins = BUILTINS
 
     def __init__(self, wrap: Callable[[Any], Any] = lambda rule: rule) -> None:
         """Prepare to apply ``wrap`` to each symbolic function, also where another calls it."""
@@ -139,9 +139,10 @@ class Rules:
             if name in assigned_by_functions(namespace):
                 raise Unsupported(f"the global variable {name}", "keep all state in Server")
             return self.meaning(name, namespace[name])
-        if not any(vars(builtins).get(name) is each for each in BUILTINS):
-            raise Unsupported(f"the name {name}", f"use only these built-ins: {ALLOWED_BUILTINS}")
-        return BUILTINS[vars(builtins)[name]]
+        if not any(vars(builtins).get(name) is each for each in self.built_ins):
+            allowed = ", ".join(sorted(each.__name__ for each in self.built_ins))
+            raise Unsupported(f"the name {name}", f"use only these built-ins: {allowed}")
+        return self.built_ins[vars(builtins)[name]]
 
     def meaning(self, name: str, value: Any) -> Any:
         """Return what a rule gets in place of the value of a global name."""

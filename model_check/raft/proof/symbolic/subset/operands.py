@@ -7,11 +7,13 @@ from functools import cache
 from types import FunctionType
 from typing import Any, NoReturn
 
+from model_check.raft.proof.symbolic.coverage.module_syntax import executed_modules
 from model_check.raft.proof.symbolic.execution.executor import Unsupported
 from model_check.raft.proof.symbolic.execution.records import Record
 from model_check.raft.proof.symbolic.execution.sequences import Many, Numbers, Seq, Table
 from model_check.raft.proof.symbolic.execution.values import Data, Id, Members, Num, Payload, Set
 from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
+from spec.properties.history_variables import Applied, Committed, Elected
 from spec.state import Command, Configuration, IndexOf, NoOp, Read, RequestId
 
 NUMBERS = frozenset({int, bool, Num, Id})
@@ -123,9 +125,11 @@ def record_class(value: Any) -> type | None:
 def field_names(kind: type) -> frozenset[str] | None:
     """Return the fields of a record of ``spec``, or ``None`` for any other class.
 
-    ``module_syntax`` has checked that a record is no more than its fields.
+    ``module_syntax`` has checked that a record is no more than its fields. The history variables
+    have digests instead.
     """
-    if kind is IndexOf or not (kind.__module__.startswith("spec.") and is_dataclass(kind)):
+    is_checked = kind.__module__ in executed_modules() or kind in (Elected, Committed, Applied)
+    if kind is IndexOf or not (is_checked and is_dataclass(kind)):
         return None
     return frozenset(field.name for field in fields(kind))
 
