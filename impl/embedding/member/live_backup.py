@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -14,8 +15,13 @@ from impl.consensus.backup.snapshot_download import Exports
 from impl.consensus.member import Member
 
 
-async def save_member(member: Member, application: str, path: Path) -> None:
-    """Write what the member has applied to a new file. Raises ``OSError`` or ``StorageError``."""
+async def save_member(
+    member: Member, application: str, path: Path, check: Callable[[], None] = lambda: None
+) -> None:
+    """Write what the member has applied to a new file. Raises ``OSError`` or ``StorageError``.
+
+    ``check`` may raise to end the wait for another snapshot.
+    """
     node, settings = member.node, member.settings
     exports = Exports(
         node=node,
@@ -26,7 +32,7 @@ async def save_member(member: Member, application: str, path: Path) -> None:
         now_ms=node.clock.wall_ms,
     )
     with closing(exports), new_file(path) as file:
-        about = replace(await exports.take(), application=application)
+        about = replace(await exports.take(check), application=application)
         file.write(head(about))
         offset = 0
         while piece := exports.read(about.sha256, offset):
