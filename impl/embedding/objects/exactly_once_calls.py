@@ -25,6 +25,7 @@ from impl.embedding.objects.kept_replies import Incomplete, KeptReplies
 from impl.errors import ClientError, OutcomeUnknown, Stopped, Unavailable
 from impl.machine import Failure, Result
 from impl.serial_numbers import SerialNumbers
+from spec.state import Term
 
 BATCH_CALLS = 256
 PAUSE_S = 0.05
@@ -59,7 +60,7 @@ class Caller:
         return not self._tasks
 
     async def drain(self) -> None:
-        """Wait until every call has its outcome, which is soon after the node has stopped."""
+        """Wait until every call so far has its outcome, which is soon if the node has stopped."""
         if self._tasks:
             await asyncio.wait(self._tasks)
 
@@ -79,6 +80,22 @@ class Caller:
         """Call one of the library's own replicated commands, such as acquiring a lock."""
         call = builtin_call(name, *args)
         return result_encoding.unpack(BUILTIN[call[0]], call[1], await self.submit(call))
+
+    async def as_leader(self, term: Term, name: str, *args: object) -> bool:
+        """Try once to log such a command in a term that this member leads; return if it has run."""
+        await self._prepare(self._now() + self._timeout_s)
+        if not (session := self._session) or self._node.server.current_term != term:
+            return False
+        serial = self._serials.begin()
+        try:
+            batch = Batch(session, serial, self._serials.oldest, [builtin_call(name, *args)])
+            outcome = await self._ask(partial(self._node.write_as_leader, [encode(batch[:-1])]))
+        finally:
+            self._serials.end(serial)
+        has_expired = isinstance(outcome, Done) and isinstance(outcome.results[0], Failure)
+        if has_expired and self._session == session:
+            self._session = 0
+        return isinstance(outcome, Done) and not has_expired
 
     async def catch_up(self) -> None:
         """Wait until this copy has every call that was acknowledged before now."""
