@@ -33,7 +33,8 @@ class Members(ExitStack):
 
     def start(self, member: int, source: Path) -> None:
         words = self._application, str(member), str(self._directory / str(member)), *self._ports
-        module = "ledger_member" if self._application == "ledger" else "embedded_member"
+        has_own = self._application in ("ledger", "ordinary")
+        module = f"{self._application if has_own else 'embedded'}_member"
         program = python_of(source, f"tests.promises.{module}", *words)
         self._running[member] = self.enter_context(program)
 
@@ -41,10 +42,13 @@ class Members(ExitStack):
         self.stop(member)
         self.start(member, source)
 
-    def ask(self, member: int, request: str) -> None:
+    def answer(self, member: int, request: str) -> str:
         process = self._running[member]
         print(request, file=process.stdin, flush=True)
-        assert process.stdout.readline() == "done\n", f"{request} has failed at n{member}"
+        return process.stdout.readline().rstrip("\n")
+
+    def ask(self, member: int, request: str) -> None:
+        assert self.answer(member, request) == "done", f"{request} has failed at n{member}"
 
     def call_at(self, *members: int) -> None:
         """Make a round of calls at each of the members, and then verify every running copy."""
