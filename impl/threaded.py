@@ -66,19 +66,37 @@ class Threaded:
             target=lambda: asyncio.run(self._serve(start, started)), name="raft", daemon=True
         )
         self._thread.start()
-        started.result()
+        try:
+            started.result()
+        except BaseException:  # after Ctrl-C, nobody could close what is still starting
+            if started.cancel():
+                self._thread.join()
+            elif started.exception() is None:
+                self.close()
+            raise
         atexit.register(self.close)
 
     async def _serve(self, start: Callable[[], Awaitable[Any]], started: Future[None]) -> None:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
+        task = asyncio.current_task()
+
+        def cancel_start(_: object) -> None:
+            if task and started.cancelled():
+                with suppress(RuntimeError):  # the loop is closed
+                    self._loop.call_soon_threadsafe(task.cancel)
+
+        started.add_done_callback(cancel_start)
         try:
             inner = await start()
         except BaseException as error:
-            started.set_exception(error)
+            if started.set_running_or_notify_cancel():
+                started.set_exception(error)
             return
         self._locks: Locks = inner
-        started.set_result(None)
-        await self._stop.wait()
+        if started.set_running_or_notify_cancel():
+            started.set_result(None)
+        with suppress(asyncio.CancelledError):  # the start was cancelled too late
+            await self._stop.wait()
         await inner.__aexit__(None, None, None)
 
     def close(self) -> None:

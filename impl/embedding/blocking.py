@@ -9,7 +9,7 @@ from typing import Concatenate, Generic, ParamSpec, TypeVar, Unpack
 from impl.embedding.member.lifecycle import Status
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
-from impl.errors import OutcomeUnknown
+from impl.errors import OutcomeUnknown, StoppedInDoubt
 from impl.threaded import Threaded
 
 S = TypeVar("S")
@@ -52,25 +52,25 @@ class Blocking(Threaded, Generic[S]):
 
     def add_member(self, member: int, address: str) -> None:
         """Add a member that runs with ``join=True``. Raises ``ChangeRefused``."""
-        self._run(lambda: self._inner.add_member(member, address))
+        self._run(lambda: self._inner.add_member(member, address), StoppedInDoubt)
 
     def remove_member(self, member: int) -> None:
         """Remove a member, which may be down, or this one. Raises ``ChangeRefused``."""
-        self._run(lambda: self._inner.remove_member(member))
+        self._run(lambda: self._inner.remove_member(member), StoppedInDoubt)
 
     def change_members(
         self, *, add: Mapping[int, str] | None = None, remove: Iterable[int] = ()
     ) -> None:
         """Add and remove members in one joint change. Raises ``ChangeRefused``."""
-        self._run(lambda: self._inner.change_members(add=add, remove=remove))
+        self._run(lambda: self._inner.change_members(add=add, remove=remove), StoppedInDoubt)
 
     def take_over(self) -> None:
         """Continue without the other member of a pair; see ``Replicated.take_over``."""
-        self._run(self._inner.take_over)
+        self._run(self._inner.take_over, StoppedInDoubt)
 
     def accept_rollback(self) -> None:
         """Continue from restored directories; see ``Replicated.accept_rollback``."""
-        self._run(self._inner.accept_rollback)
+        self._run(self._inner.accept_rollback, StoppedInDoubt)
 
     def backup(self, file: Path | str) -> None:
         """Save the state, with every acknowledged write, to a new file for ``restore``."""

@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 from impl.embedding.classes.commands import Call, Command
 from impl.embedding.objects.dataclass_state_machine import ObjectMachine
 from impl.embedding.replicated import Replicated
-from impl.errors import Stopped, TooLarge, Unavailable
 from impl.testing.objects.plain_objects import PlainObject, is_of_command, is_same, outcome_of
 from impl.testing.objects.simulation import ObjectNode
+from impl.testing.observation.outcomes import CALL, Outcome
 from impl.testing.observation.taps import tap
 from impl.testing.simulator.clusters import Cluster
 
@@ -89,7 +89,7 @@ class CallHistory:
             operation.outcome = await own.call(call.method, *call.args, **call.named)
         except Exception as error:
             if not is_of_command(error):
-                if isinstance(error, Unavailable | Stopped | TooLarge):
+                if CALL.outcome(error) is Outcome.NOT_DONE:
                     self._operations.remove(operation)
                 raise
             operation.outcome = error

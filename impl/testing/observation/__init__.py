@@ -5,5 +5,6 @@
 ``timeline``       what has happened in an example, which a failure prints
 ``committed_log``  all committed entries, and the state that they give
 ``replicas``       compares state machines, attribute by attribute
+``outcomes``       what the result or exception of a request says about its effect
 ``taps``           how the calls inside a process are seen
 """

@@ -8,9 +8,11 @@ from functools import partial
 from random import Random
 from unittest.mock import ANY
 
-from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
+from impl.client import Client, CommandFailed, Transaction
+from impl.errors import ClientError
 from impl.testing.linearizability.history import History
 from impl.testing.linearizability.requests import Error, Request
+from impl.testing.observation.outcomes import CALL, Outcome
 from impl.testing.simulator.small_limits import ExampleLimits
 from impl.testing.workloads.client import REPLY_S, lose_replies
 
@@ -48,14 +50,14 @@ class LibraryClient:
                 else:
                     send = client.write if request.writes else client.read
                     reply = await send(*request.commands[0])
-        except Unavailable:
-            reply = Error("TRYAGAIN")
-        except (OutcomeUnknown, TimeoutError):
+        except TimeoutError:
             reply = Error("UNKNOWN")
         except CommandFailed as error:
             # If one write of a transaction fails, the others take effect, and no result is shown.
             is_partial = request.kind == "transaction" and error.code == "ERR"
             reply = [ANY] * len(request.commands) if is_partial else Error(error.code, str(error))
+        except ClientError as error:
+            reply = Error("TRYAGAIN" if CALL.outcome(error) is Outcome.NOT_DONE else "UNKNOWN")
         self._history.end(operation, reply)
 
     async def lose_replies(self, random: Random) -> None:

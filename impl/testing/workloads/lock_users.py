@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count
 from random import Random
@@ -33,6 +33,30 @@ class _Holder:
         return not (self.has_left or was_stopped) or self.lease.remaining_s > 0
 
 
+class Holders:
+    """All who have entered any lock. Each violation is passed to ``report``."""
+
+    def __init__(self, report: Callable[[str], None]) -> None:
+        self._report = report
+        self._holders: list[_Holder] = []
+
+    @contextmanager
+    def inside(self, lease: Lease, limit: int = 1) -> Iterator[None]:
+        """Check that a lock may admit another holder, who is inside during the block."""
+        earlier = [holder for holder in self._holders if holder.lease.name == lease.name]
+        inside = [name_of(holder.machine) for holder in earlier if holder.relies_on_lease]
+        if len(inside) >= limit:
+            self._report(f"the {lease.name} admits another holder beside {inside}")
+        tokens = [holder.lease.token for holder in earlier]
+        if lease.token in tokens or (limit == 1 and lease.token < max(tokens, default=0)):
+            self._report(f"a fencing token does not grow: {lease.token} follows {tokens}")
+        self._holders.append(holder := _Holder(lease, CURRENT_MACHINE.get()))
+        try:
+            yield
+        finally:
+            holder.has_left = True
+
+
 class LockUsers:
     """All holders of one example. They leave once it ``is_over``, and ``report`` each violation."""
 
@@ -42,7 +66,7 @@ class LockUsers:
         self, random: Random, is_over: Callable[[], bool], report: Callable[[str], None]
     ) -> None:
         self._random, self._is_over, self._report = random, is_over, report
-        self._holders: list[_Holder] = []
+        self._holders = Holders(report)
         self._numbers = count(1)
 
     async def use(self, name: str, locks: Locks) -> None:
@@ -50,13 +74,12 @@ class LockUsers:
         request = make_lock_request(name, LIMITS[name], TTL_S, f"candidate {next(self._numbers)}")
         with suppress(TimeoutError, LockLost):
             async with locks._hold(request, self._random.choice([None, None, 0.3])) as lease:
-                self._check_entry(lease)
-                self._holders.append(holder := _Holder(lease, CURRENT_MACHINE.get()))
-                await self._hold(holder, locks, request.label)
+                with self._holders.inside(lease, request.limit):
+                    await self._hold(lease, locks, request.label)
 
-    async def _hold(self, holder: _Holder, locks: Locks, label: str) -> None:
+    async def _hold(self, lease: Lease, locks: Locks, label: str) -> None:
         """Stay in the block, which may be cancelled only once the lease has run out."""
-        now, lease = asyncio.get_running_loop().time, holder.lease
+        now, machine = asyncio.get_running_loop().time, CURRENT_MACHINE.get()
         leaves_at, relies_until = now() + self._random.choice(HOLDS_S), 0.0
         try:
             while now() < leaves_at and not self._is_over():
@@ -66,22 +89,11 @@ class LockUsers:
                     await self._check_leader(lease, locks, label)
         except asyncio.CancelledError:
             if relies_until - now() > POLL_S and not locks._is_giving_up:
-                self._report(f"the {lease.name} is taken from {name_of(holder.machine)} early")
+                self._report(f"the {lease.name} is taken from {name_of(machine)} early")
             raise
-        finally:
-            holder.has_left = True
 
     async def _check_leader(self, lease: Lease, locks: Locks, label: str) -> None:
         with suppress(ClientError):
             leader = await locks.leader(lease.name)
             if lease.remaining_s and leader != label:
                 self._report(f"the {lease.name} names {leader} although {label} holds it")
-
-    def _check_entry(self, lease: Lease) -> None:
-        earlier = [holder for holder in self._holders if holder.lease.name == lease.name]
-        inside = [name_of(holder.machine) for holder in earlier if holder.relies_on_lease]
-        if len(inside) >= (limit := LIMITS[lease.name]):
-            self._report(f"the {lease.name} admits another holder beside {inside}")
-        tokens = [holder.lease.token for holder in earlier]
-        if lease.token in tokens or (limit == 1 and lease.token < max(tokens, default=0)):
-            self._report(f"a fencing token does not grow: {lease.token} follows {tokens}")

@@ -1,0 +1,75 @@
+"""Run a program with one fault, and choose such cases.
+
+Most bugs show when the fault hits the asking member just after it has sent its request.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import product
+from random import Random
+from typing import Any
+
+from impl.embedding.replicated import DEFAULTS
+from impl.testing.monitors.every_run import simulate
+from impl.testing.objects.interruptions.journals import JournalMachine, Journals
+from impl.testing.objects.interruptions.programs import PROGRAMS, Program
+from impl.testing.objects.interruptions.requests import Requests
+from impl.testing.objects.interruptions.timing import FAULTS, REQUEST_TIMEOUT_S
+from impl.testing.objects.interruptions.timing import Case as Case
+from impl.testing.simulator.clusters import Cluster, ReplicaCluster
+from impl.testing.simulator.simulation import Simulation
+
+SETTINGS = {
+    "election_timeout_min": str(DEFAULTS["election_timeout_min"]),
+    "election_timeout_max": str(DEFAULTS["election_timeout_max"]),
+    "heartbeat": "0.2",
+    "request_timeout": str(REQUEST_TIMEOUT_S),
+}
+INSTANTS = 30
+"""About as many as a change of members has."""
+
+
+def first_pass(program: str) -> list[Case]:
+    """Return each fault, and none, at a leader and at a follower that has just sent a request."""
+    choices = product((0, 1), [("", 0), *FAULTS])
+    return [
+        Case(program, asker, fault, lasts_s, victim=asker, seed=seed)
+        for seed, (asker, (fault, lasts_s)) in enumerate(choices)
+    ]
+
+
+def draw_case(random: Random) -> Case:
+    """Return a case of the first pass with other timing, or one whose fault hits the leader."""
+    case = random.choice(first_pass(random.choice(list(PROGRAMS))))
+    case = case._replace(seed=random.randrange(1000))
+    if random.random() < 0.5:
+        return case._replace(victim=0, instant=random.randrange(INSTANTS))
+    return case
+
+
+def check_case(case: Case) -> None:
+    """Run a case in a simulation of its own. Raises ``AssertionError``."""
+    try:
+        with simulate(case.seed) as simulation:
+            simulation.run(_run(simulation, case))
+    except AssertionError as error:
+        error.add_note(f"This is a bug of the library. With {__name__}, run check_case({case}).")
+        raise
+
+
+def _cluster_for(program: Program, simulation: Simulation) -> Cluster[Any]:
+    loop, disks = simulation
+    if program.uses_replica:
+        return ReplicaCluster(loop, disks, program.size, JournalMachine, **SETTINGS)
+    return Journals(loop, disks, program.size, **SETTINGS)
+
+
+async def _run(simulation: Simulation, case: Case) -> None:
+    program = PROGRAMS[case.program]
+    cluster = _cluster_for(program, simulation)
+    await cluster.start()
+    requests = Requests(cluster, case)
+    await asyncio.gather(*map(requests.call, cluster.nodes))
+    await program.run(requests)
+    await requests.check()
