@@ -98,3 +98,55 @@ def test_a_long_command_ends_soon_after_its_node_has_fallen_silent(run_scenario,
                 await asyncio.wait_for(command, SILENCE_S + 2)
 
     run_scenario(scenario)
+
+
+@pytest.mark.parametrize("fault", ["is reset", "hangs"])
+def test_a_long_command_outlasts_one_failed_probe(run_scenario, fault) -> None:
+    async def scenario(operator, *_) -> None:
+        with closing(Failover(addresses_of(operator.by_role()[:1]), attempt_s=8)) as failover:
+            options = {"is_write": True, "is_repeatable": False, "extra_s": 600}
+            words = "XREAD", "BLOCK", 14_000, *LONG_WAIT[3:]
+            command = asyncio.create_task(failover.ask(*words, **options))
+            await asyncio.sleep(2)
+            probe = [end for end in operator.loop.connections if end.machine is None][-1]
+            if fault == "hangs":
+                probe.hangs = True
+            else:
+                probe.reset_connection()
+            assert await command is None
+
+    run_scenario(scenario)
+
+
+@pytest.mark.parametrize("also_reads", [False, True])
+def test_a_client_of_a_slow_cluster_backs_off(run_scenario, also_reads) -> None:
+    async def scenario(_, *nodes) -> None:
+        async with Client(addresses_of(nodes)) as client:
+            await client.set("k", "v")
+            for node in nodes:
+                node.disk.takes_s = 0.4, 0.4
+            used = set()
+            for _ in range(12):
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(client.increment("n"), 0.3)
+                if also_reads:
+                    await client.read("PING")
+                used.add(client._failover._connection)
+            assert len(used) <= 6
+
+    run_scenario(scenario)
+
+
+def test_a_client_does_not_return_to_the_leader_that_was_silent(run_scenario) -> None:
+    async def scenario(operator, *nodes) -> None:
+        async with Client(addresses_of(nodes)) as client:
+            await client.set("k", "v")
+            silent = client._failover._connection.address
+            assert [silent] == addresses_of(operator.by_role()[:1])
+            hang_connections_of_clients()
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(client.get("k"), 0.5)
+            assert await client.get("k") == b"v"
+            assert client._failover._connection.address != silent
+
+    run_scenario(scenario)
