@@ -11,12 +11,14 @@ from random import Random
 from impl.client import Client
 from impl.errors import LockLost
 from impl.testing.checks import promptness, recovery
+from impl.testing.checks.slow_leader import check_served_under_load
 from impl.testing.example.system_under_test import System
 from impl.testing.faults.catalog import limiting_bandwidth, reset_links_of
 from impl.testing.faults.injection import ELECTION_S
 from impl.testing.scenarios.availability import await_successor
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import agree
+from impl.testing.simulator.nodes import ServerNode
 
 KEYS = [b"absent %03d" % number + bytes(490) for number in range(100)]
 LONG_WRITE = b"DEL", *KEYS
@@ -45,6 +47,8 @@ async def run(system: System, ending: str, random: Random) -> None:
             await _catch_up_with_new_leader(system, random)
         case "leader trickles":
             await _trickle(system)
+        case "leader is overloaded":
+            await _overload_leader(system)
         case "members' connections hang":
             await _hang_links(system, random)
         case "client's connection hangs":
@@ -94,6 +98,21 @@ async def _trickle(system: System) -> None:
     system.injector.record("narrow_link", leader)
     with limiting_bandwidth(system.injector.nemesis, leader, TRICKLE_BYTES_PER_S):
         await asyncio.gather(leader.ask(*LONG_WRITE), await_successor(system, others, fault))
+    reset_links_of(system.loop, leader)
+
+
+async def _overload_leader(system: System) -> None:
+    """Put a steady load on the leader's narrow links. The others must go on serving."""
+
+    async def is_served(node: ServerNode) -> bool:
+        return bool(await node.ask("DEL", KEYS[0]) == 0)
+
+    leader, nemesis = system.node("leader"), system.injector.nemesis
+    system.note(f"the links from {leader} are too narrow for the load")
+    system.injector.record("narrow_link", leader)
+    await check_served_under_load(
+        nemesis, system.voters(), lambda node: node.ask(*LONG_WRITE), LONG_BYTES, is_served
+    )
     reset_links_of(system.loop, leader)
 
 

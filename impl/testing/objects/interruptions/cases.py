@@ -32,7 +32,8 @@ INSTANTS = 30
 
 def first_pass(program: str) -> list[Case]:
     """Return each fault, and none, at a leader and at a follower that has just sent a request."""
-    choices = product((0, 1), [("", 0), *FAULTS])
+    faults = FAULTS if PROGRAMS[program].is_interrupted else ()
+    choices = product((0, 1), [("", 0), *faults])
     return [
         Case(program, asker, fault, lasts_s, victim=asker, seed=seed)
         for seed, (asker, (fault, lasts_s)) in enumerate(choices)

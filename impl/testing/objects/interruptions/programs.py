@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import NamedTuple
 
 from impl.consensus.backup.restore import restore
 from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.objects.change_executor import STUCK_S
 from impl.locks import Lease
+from impl.testing.checks.slow_leader import check_served_under_load
+from impl.testing.faults.catalog import Nemesis, reset_links_of
 from impl.testing.objects.interruptions.requests import Requests
 from impl.testing.observation.outcomes import CHANGE
 from impl.testing.simulator.background import until
@@ -154,12 +157,20 @@ async def cancelled_start(run: Requests) -> None:
     await calls(run)
 
 
+async def overloaded_leader(run: Requests) -> None:
+    """Make more long calls than the leader's links can carry. That is the only fault."""
+    size, nemesis = 100_000, Nemesis(run.cluster)
+    await check_served_under_load(nemesis, run.roles, partial(run.call, size=size), size, run.call)
+    reset_links_of(run.cluster.loop, run.roles[0])
+
+
 class Program(NamedTuple):
     """A program, with the cluster that it needs."""
 
     run: Callable[[Requests], Awaitable[None]]
     uses_replica: bool = False
     size: int = 3
+    is_interrupted: bool = True
 
 
 PROGRAMS = {
@@ -173,6 +184,7 @@ PROGRAMS = {
     "takeover": Program(takeover, size=2),
     "restore": Program(restored_backup),
     "cancelled start": Program(cancelled_start),
+    "overloaded leader": Program(overloaded_leader, is_interrupted=False),
     "restore of replicas": Program(restored_backup, uses_replica=True),
     "removal of a replica": Program(removal_of_replica, uses_replica=True),
 }

@@ -111,12 +111,14 @@ class Requests:
         operation.check_cause(ending, is_disturbed=may_fail or self._is_disturbed(node))
         return ending
 
-    async def call(self, node: Process) -> None:
-        """Append to the journal. A graceful stop completes a call that has begun."""
-        name, has_begun = b"%d" % next(self._numbers), not self.fault.has_begun.is_set()
+    async def call(self, node: Process, size: int = 0) -> bool:
+        """Return whether a call succeeds. A graceful stop completes one that has begun."""
+        name = str(next(self._numbers)).encode().ljust(size)
+        has_begun = not self.fault.has_begun.is_set()
         self._calls[name] = ending = await self.ask(node, CALL, partial(append, name))
         if has_begun and self.case.fault == "restart" and node is self.fault.victim:
             CALL.check_cause(ending, is_disturbed=self.needs_all or bool(self.leaving))
+        return isinstance(ending, int)
 
     async def read(self, node: Process) -> None:
         """Read the journal, which must have every acknowledged call."""

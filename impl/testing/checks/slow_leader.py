@@ -1,0 +1,55 @@
+"""Check that clients are served although the leader's links are too narrow for their load."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TypeVar
+
+from impl.testing.faults.catalog import Nemesis, limiting_bandwidth
+from impl.testing.simulator.background import Background, Work
+from impl.testing.simulator.nodes import Node
+
+N = TypeVar("N", bound=Node)
+
+BYTES_PER_S = 60_000
+"""More than a trickle, so that each message by itself excuses the missing heartbeats."""
+NOTICED_S = 3.0
+"""Clients are served again after this time, and four of the longest election timeouts."""
+PROMPT_S = 0.5
+
+
+async def check_served_under_load(
+    nemesis: Nemesis,
+    voters: Sequence[N],
+    write_much: Callable[[N], Work],
+    size: int,
+    is_served: Callable[[N], Awaitable[bool]],
+) -> None:
+    """Write twice as much as the leader can send, with ``size`` bytes in each ``write_much``.
+
+    The others reach each other well, so a client of each must soon get prompt answers again.
+    """
+    loop, load = nemesis.loop, Background(nemesis.loop)
+    leader, *others = sorted(voters, key=lambda node: not node.leads)
+    within_s = NOTICED_S + 4 * leader.raft.timing.election_timeout_s[1]
+    deadline, unserved = loop.now + within_s, set(others)
+
+    async def probe(node: N) -> None:
+        sent_at = loop.now
+        if await is_served(node) and loop.now < sent_at + PROMPT_S:
+            unserved.discard(node)
+
+    with limiting_bandwidth(nemesis, leader, BYTES_PER_S):
+        while unserved and loop.now < deadline:
+            load.start(write_much(others[0]))
+            await asyncio.sleep(size / BYTES_PER_S / 2)
+            load.start(write_much(others[0]))
+            await asyncio.sleep(PROMPT_S / 5)
+            for node in others:
+                load.start(probe(node))
+            await asyncio.sleep(size / BYTES_PER_S / 2 - PROMPT_S / 5)
+    assert not unserved, (
+        f"a slow leader keeps a healthy majority from serving: {leader}, for {within_s:g} s"
+    )
+    await load.finish()
