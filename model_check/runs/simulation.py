@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from model_check.diagnostics.validation import reject_unknown_names
@@ -75,9 +75,18 @@ def _any_steps(path: Stepper, rng: random.Random) -> list[TraceStep]:
 
 @watchdog()
 def simulate(
-    model: AnyModel, *, runs: int, depth: int, seed: int, only: Iterable[str] = ()
+    model: AnyModel,
+    *,
+    runs: int,
+    depth: int,
+    seed: int,
+    only: Iterable[str] = (),
+    report: Callable[[int, int], None] = lambda walks, steps: None,
 ) -> Simulation:
-    """Take ``runs`` random walks of up to ``depth`` steps; stop at the first violation."""
+    """Take ``runs`` random walks of up to ``depth`` steps; stop at the first violation.
+
+    After each step, ``report`` gets the number of walks that have passed, and of all steps.
+    """
     model, named = guarded(model), set(only)
     reject_unknown_names(named, model.properties())
     properties, witnesses = properties_to_check(model, named), model.witnesses()
@@ -96,6 +105,7 @@ def simulate(
                 break
             walk.take(step)
             seen |= _reached(witnesses, walk, step, seen)
+            report(walks, steps + len(walk.steps))
         walks += 1
         steps += len(walk.steps)
         moves += sum(step.moves for step in walk.steps)
