@@ -24,7 +24,8 @@ class TokenRing(Model[State, str, str, None]):
 
     def actions(self, station: int, state: State) -> list[str]:
         has_token, has_request = state
-        return ["request"] * (not has_request) + ["serve and pass on"] * has_token
+        actions = [] if has_request else ["request"]
+        return [*actions, "serve and pass on"] if has_token else actions
 
     def act(self, station: int, state: State, action: str) -> Outcome[State, str, None]:
         if action == "request":

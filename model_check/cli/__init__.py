@@ -6,7 +6,7 @@
 * ``select_model`` builds the model that the flags select. Its ``selection`` is the one hook
   through which a command learns what is particular to Raft.
 * ``report`` formats a result, ``result_files`` writes it, and ``counterexample_test`` turns a
-  counterexample into a test.
+  counterexample into a test. ``property_list`` lists the properties.
 
 The folders:
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Iterable
 from dataclasses import field, fields
 from functools import cache
 from typing import Any, NoReturn
@@ -29,6 +30,11 @@ class Parser(argparse.ArgumentParser):
             if options := dict(one.metadata):
                 group = self.section(options.pop("section")) if "section" in options else self
                 group.add_argument(options.pop("name", flag_of(one.name)), **options)
+
+    def add_choices(self, name: str, choices: Iterable[str], help_text: str) -> None:
+        """Let a flag that several commands share take further values in this one."""
+        action = self._option_string_actions[name]
+        action.choices, action.help = [*choices, *(action.choices or ())], help_text
 
     def error(self, message: str) -> NoReturn:
         """Raise ``UsageError``; the caller prints the message and exits."""

@@ -74,11 +74,12 @@ class Scenario:
 @cache
 def scenarios() -> dict[str, Scenario]:
     """Return the built-in scenarios by name, in reading order."""
-    return {name: parse(name, text) for name, text in _built_in_texts().items()}
+    return {name: parse(name, text) for name, text in built_in_texts().items()}
 
 
 @cache
-def _built_in_texts() -> dict[str, str]:
+def built_in_texts() -> dict[str, str]:
+    """Return the text of each built-in scenario, by its name."""
     folder = files("model_check.raft").joinpath("scenario_scripts")
     texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
     return {name.removesuffix(".txt").partition("-")[2]: text for name, text in texts}
@@ -110,7 +111,7 @@ def parse(name: str, text: str) -> Scenario:
 
 def _beginning_of(name: str, count: int, place: str) -> list[Line]:
     """Return the first steps of a built-in scenario, with their commentary."""
-    texts = _built_in_texts()
+    texts = built_in_texts()
     if name not in texts:
         raise BadScenario(f"{place}: unknown scenario {name!r}: {choices_for(name, texts)}")
     lines = parse(name, texts[name]).lines
