@@ -71,6 +71,6 @@ class Allocator(Model[Clients, None, Action, None]):
             asked=lambda states: bool(states[0][0].wants),
             reached=lambda states: not states[0][0].wants,
             fair=[returns, allocates],
-            strongly_fair=[allocates] * self.strong,
+            strongly_fair=[allocates] if self.strong else [],
         )
         return [obtains]

@@ -68,7 +68,8 @@ class MutualExclusion(Model[Process, Message, str, None]):
         after = replace(state, clock=now, heard=put(state.heard, source, time))
         if kind == "acknowledge":
             return Outcome(state=after)
-        after = replace(after, requests=put(state.requests, source, time * (kind == "request")))
+        requested_at = time if kind == "request" else 0
+        after = replace(after, requests=put(state.requests, source, requested_at))
         reply = ((source, ("acknowledge", now)),) if kind == "request" else ()
         return Outcome(state=after, sends=reply)
 

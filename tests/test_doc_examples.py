@@ -21,8 +21,8 @@ pytestmark = pytest.mark.slow
 
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 TESTED_ELSEWHERE = {"operations.md"}
-COPIED, LINKED = ("spec",), ("model_check", "impl", "examples")
-"""A reader may edit the rules; the rest is used as it is, with its compiled search."""
+COPIED, LINKED = ("spec", "tests"), ("model_check", "impl", "examples")
+"""A reader may edit and test the rules; the rest is used as it is, with its compiled search."""
 
 
 def pages_with(language: str) -> pytest.MarkDecorator:
@@ -37,6 +37,7 @@ def repository(tmp_path: Path) -> Path:
     """Return a scratch checkout whose rules a page may edit."""
     for name in COPIED:
         shutil.copytree(ROOT / name, tmp_path / name)
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
     for name in LINKED:
         (tmp_path / name).symlink_to(ROOT / name)
     return tmp_path

@@ -40,7 +40,7 @@ autodoc_default_options = {
     # Show inherited members, except those of these classes.
     "inherited-members": "object, BaseException, OSError, dict, tuple, RuleBasedStateMachine",
 }
-autodoc_member_order = "groupwise"
+autodoc_member_order = "bysource"
 autodoc_preserve_defaults = True
 add_module_names = False
 maximum_signature_line_length = 88
