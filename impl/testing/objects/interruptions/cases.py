@@ -40,13 +40,21 @@ def first_pass(program: str) -> list[Case]:
     ]
 
 
-def draw_case(random: Random) -> Case:
-    """Return a case of the first pass with other timing, or one whose fault hits the leader."""
-    case = random.choice(first_pass(random.choice(list(PROGRAMS))))
-    case = case._replace(seed=random.randrange(1000))
-    if random.random() < 0.5:
-        return case._replace(victim=0, instant=random.randrange(INSTANTS))
-    return case
+def draw_cases(random: Random) -> list[Case]:
+    """Return the cases of one example, each with a timing of its own.
+
+    The first is of the first pass. In the second, the leader fails at a later instant. The third
+    has a fault that tests most: the asker stops, or leads and is cut off, while a change is open.
+    """
+    first, second = (random.choice(first_pass(name)) for name in random.sample([*PROGRAMS], 2))
+    later = second._replace(victim=0, instant=random.randrange(INSTANTS))
+    hard = random.choice([*filter(_is_hard, first_pass("late addition"))])
+    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard)]
+
+
+def _is_hard(case: Case) -> bool:
+    is_leader_cut_off = case.victim == 0 and case.fault in ("partition", "isolate")
+    return is_leader_cut_off or case.fault == "restart"
 
 
 def check_case(case: Case) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import NamedTuple
 
@@ -13,11 +14,11 @@ from impl.embedding.objects.change_executor import STUCK_S
 from impl.locks import Lease
 from impl.testing.checks.slow_leader import check_served_under_load
 from impl.testing.faults.catalog import Nemesis, reset_links_of
+from impl.testing.objects.interruptions.journals import Process
 from impl.testing.objects.interruptions.requests import Requests
 from impl.testing.observation.outcomes import CHANGE
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S
-from impl.testing.simulator.disk import LATENCY_S
 from spec.properties.base import Step
 
 
@@ -59,31 +60,38 @@ async def late_addition(run: Requests) -> None:
     run.arm()
     await run.fault.has_begun.wait()
     new.start()
-    new.disk.takes_s = 2, 2
-    await asyncio.sleep(run.case.lasts_s + 2)
-    new.disk.takes_s = LATENCY_S
+    with _storing_nothing(run, new):
+        await asyncio.sleep(run.case.lasts_s + 3)
 
 
 async def stuck_addition(run: Requests) -> None:
     """Add a member that answers but stores nothing, and withdraw it once that is reported."""
-
-    def hang_at_first_entries(node: object, step: Step) -> None:
-        if node is new and step.after.log.entries and not step.before.log.entries:
-            new.disk.hangs = not run.fault.has_begun.is_set()
-
     (new := run.cluster.prepare(4)).start()
     await asyncio.sleep(1)
     run.background.start(run.change([new], may_fail=True))
-    run.cluster.observe(hang_at_first_entries)
-    await asyncio.sleep(STUCK_S + 1)
-    problems = " ".join(run.asker.host.status().problems)
-    assert "remove_member(4)" in problems, "a stuck addition is not reported"
-    run.arm()
-    for node in run.asker, run.roles[2]:
-        if await run.ask(node, CHANGE, lambda own: own.remove_member(4), may_fail=True) is None:
-            break
-    await run.heal()
-    new.disk.hangs = False
+    with _storing_nothing(run, new):
+        await asyncio.sleep(STUCK_S + 1)
+        problems = " ".join(run.asker.host.status().problems)
+        assert "remove_member(4)" in problems, "a stuck addition is not reported"
+        run.arm()
+        for node in run.asker, run.roles[2]:
+            if await run.ask(node, CHANGE, lambda own: own.remove_member(4), may_fail=True) is None:
+                break
+        await run.heal()
+
+
+@contextmanager
+def _storing_nothing(run: Requests, new: Process) -> Iterator[None]:
+    """Let the disk of a new member hang from its first entries until the end of the block."""
+
+    def on_step(node: object, step: Step) -> None:
+        if node is new and step.after.log.entries and not has_ended:
+            new.disk.hangs = True
+
+    has_ended = False
+    run.cluster.observe(on_step)
+    yield
+    has_ended, new.disk.hangs = True, False
 
 
 async def removal(run: Requests) -> None:

@@ -23,6 +23,8 @@ from impl.testing.workloads.lock_users import Holders
 
 LONG_TTL_S = 600.0
 """Such a lease does not end by itself during a program."""
+LOCK_WAITS_S = 0.2, 1, 2.5
+"""They end before, during and after a failover."""
 
 
 class Requests:
@@ -57,7 +59,10 @@ class Requests:
         """Let the fault also meet requests of other kinds, which the asker has just sent."""
         others: list[Callable[[Process], Work]] = [self.call, self.read, self.backup, self.compact]
         if self._is_retried:
-            others.append(partial(self.lock, name="brief lock", ttl_s=LONG_TTL_S, timeout_s=1))
+            others += [
+                partial(self.lock, name=f"lock of {wait_s} s", ttl_s=LONG_TTL_S, timeout_s=wait_s)
+                for wait_s in LOCK_WAITS_S
+            ]
         for request in Random(self.case.seed).sample(others, len(others) - 1):
             self.background.start(request(self.asker))
 
@@ -177,7 +182,7 @@ class Requests:
 
         self.leaving += remove
         self.needs_all |= bool(remove and self.case.fault)
-        may_fail |= bool(self.case.fault) and not self._is_healed
+        may_fail |= bool(self.case.fault)
         ending = await self.ask(self.asker, CHANGE, change, may_fail=may_fail)
         if isinstance(ending, CHANGE.unknown):
             CHANGE.check_cause(ending, is_disturbed=self._is_disturbed(self.asker))
