@@ -163,7 +163,7 @@ class Requests:
 
         self._locks.add(name)
         is_delayed = self.fault.hits(node) or "timeout_s" in options
-        ending = await self.ask(node, LOCK, hold, may_fail=is_delayed and not self._is_healed)
+        ending = await self.ask(node, LOCK, hold, may_fail=is_delayed)
         LOCK.check_effects(ending, len(leases))
         return leases[0] if leases else None
 
