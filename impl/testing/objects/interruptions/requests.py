@@ -69,16 +69,19 @@ class Requests:
     async def heal(self) -> None:
         """Wait until the fault and all requests have ended, and the voters agree."""
         await self.background.finish()
-        assert await until(self.cluster.loop, self._voters, RECOVERY_S), "a change never ends"
-        await agree(self.cluster.loop, self._voters())
+        agreed: list[Process] = []
+        while not agreed or agreed != self._voters():  # a request may arrive after its fault
+            assert await until(self.cluster.loop, self._voters, RECOVERY_S), "a change never ends"
+            await agree(self.cluster.loop, agreed := self._voters())
         self._is_healed = True
 
     def _voters(self) -> list[Process]:
-        """Return the voters; none while a change is requested or in progress."""
+        """Return the voters that stay; none while a change is requested or in progress."""
         leader = self.cluster.by_role()[0]
         if self._is_retried and leader.host._object.coordination.changes:
             return []
-        return [node for node in self.cluster.nodes if node.member in self.cluster.voters()]
+        voters = {*self.cluster.voters()} - {node.member for node in self.leaving}
+        return [node for node in self.cluster.nodes if node.member in voters]
 
     def _is_disturbed(self, node: Process) -> bool:
         if self._is_healed:
@@ -197,7 +200,7 @@ class Requests:
         await self.heal()
         voters = self._voters()
         await asyncio.gather(*map(self.call, voters))
-        await agree(self.cluster.loop, voters)
+        await self.heal()
         self._check_changes({*self.cluster.voters()})
         for node in voters:
             self._check_calls(cast(Journal, node.state_machine).calls)
