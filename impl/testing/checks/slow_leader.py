@@ -16,6 +16,8 @@ BYTES_PER_S = 60_000
 """More than a trickle, so that each message by itself excuses the missing heartbeats."""
 NOTICED_S = 3.0
 """Clients are served again after this time, and four of the longest election timeouts."""
+MOST_TERMS = 3
+"""The slow member has the longest log, and may win again. Each of its terms may take that time."""
 PROMPT_S = 0.5
 
 
@@ -33,7 +35,7 @@ async def check_served_under_load(
     loop, load = nemesis.loop, Background(nemesis.loop)
     leader, *others = sorted(voters, key=lambda node: not node.leads)
     within_s = NOTICED_S + 4 * leader.raft.timing.election_timeout_s[1]
-    deadline, unserved = loop.now + within_s, set(others)
+    began_at, unserved, terms = loop.now, set(others), {leader.raft.server.current_term}
 
     async def probe(node: N) -> None:
         sent_at = loop.now
@@ -41,7 +43,9 @@ async def check_served_under_load(
             unserved.discard(node)
 
     with limiting_bandwidth(nemesis, leader, BYTES_PER_S):
-        while unserved and loop.now < deadline:
+        while unserved and loop.now < began_at + within_s * min(len(terms), MOST_TERMS):
+            if leader.leads:
+                terms.add(leader.raft.server.current_term)
             load.start(write_much(others[0]))
             await asyncio.sleep(size / BYTES_PER_S / 2)
             load.start(write_much(others[0]))
@@ -50,6 +54,6 @@ async def check_served_under_load(
                 load.start(probe(node))
             await asyncio.sleep(size / BYTES_PER_S / 2 - PROMPT_S / 5)
     assert not unserved, (
-        f"a slow leader keeps a healthy majority from serving: {leader}, for {within_s:g} s"
+        f"a slow leader keeps the others from serving: {leader}, for {loop.now - began_at:.1f} s"
     )
     await load.finish()
