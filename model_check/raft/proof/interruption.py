@@ -17,11 +17,17 @@ from multiprocessing.synchronize import Event
 from types import FrameType
 from typing import Any
 
+import z3
+
 POLL_S = 0.1
 GC_THRESHOLD = 50_000
 """The GC threshold of a worker. z3 terms are many and acyclic, so the default one costs 10%."""
 
 _must_stop: threading.Event | Event = threading.Event()
+
+# While a query runs, Python's garbage collector may free terms in another thread, such as the one
+# that waits for the answer. That corrupts the memory of z3, unless z3 expects it.
+z3.Z3_enable_concurrent_dec_ref(z3.main_ctx().ref())
 
 
 def check(solver: Any) -> Any:
