@@ -17,11 +17,15 @@ from impl.testing.simulator.small_limits import ExampleLimits
 from impl.testing.workloads.client import REPLY_S, lose_replies
 
 
-class _Client(Client):
-    def __init__(self, ports: Sequence[int], database: int, limits: ExampleLimits) -> None:
+class LimitedClient(Client):
+    """A client with the limits of an example."""
+
+    def __init__(
+        self, ports: Sequence[int], database: int, limits: ExampleLimits, timeout_s: float = REPLY_S
+    ) -> None:
         self._max_outstanding, self._place_s = limits.outstanding_writes, limits.lock_place_s
         addresses = [f"127.0.0.1:{port}" for port in ports]
-        super().__init__(addresses, timeout_s=REPLY_S, database=database)
+        super().__init__(addresses, timeout_s=timeout_s, database=database)
 
 
 class LibraryClient:
@@ -35,7 +39,7 @@ class LibraryClient:
     def client(self) -> Client:
         """The client that knows the present members."""
         if (ports := tuple(self._ports)) not in self._clients:
-            self._clients[ports] = _Client(ports, self.database, self._history.limits)
+            self._clients[ports] = LimitedClient(ports, self.database, self._history.limits)
         return self._clients[ports]
 
     async def request(self, request: Request, cancel_after_s: float | None = None) -> None:

@@ -13,6 +13,7 @@ from typing import Any, cast
 from impl.consensus.backup.saved_snapshots import verify
 from impl.errors import Stopped
 from impl.locks import Lease, Locks
+from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.objects.interruptions.journals import Journal, Process, append, read_calls
 from impl.testing.objects.interruptions.timing import ABRUPT_ENDS, Case, Interruption
 from impl.testing.observation.outcomes import BACKUP, CALL, CHANGE, COMPACT, LOCK, READ, Operation
@@ -21,8 +22,6 @@ from impl.testing.simulator.clusters import RECOVERY_S, Cluster, ReplicaCluster,
 from impl.testing.simulator.nodes import Crashed
 from impl.testing.workloads.lock_users import Holders
 
-LONG_TTL_S = 600.0
-"""Such a lease does not end by itself during a program."""
 LOCK_WAITS_S = 0.2, 1, 2.5
 """They end before, during and after a failover."""
 

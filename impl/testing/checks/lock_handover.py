@@ -1,0 +1,54 @@
+"""Check that a healthy cluster hands a lock on at once, in order, and past those who gave up.
+
+A lease and a place in the queue end by themselves, so a bug in their cleanup shows only as a delay.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import cycle
+
+from impl.locks import Locks
+
+Process = Callable[[Callable[[Locks], Awaitable[object]]], Awaitable[object]]
+"""Runs a function with the locks of one client or member."""
+
+NAME = "handed on"
+LONG_TTL_S = 600.0
+"""Such a lease does not end by itself during a check."""
+
+
+async def check_handover(processes: Sequence[Process], step_s: float) -> None:
+    """Let five candidates queue for a lock. No acquisition or release takes ``step_s``."""
+    entered: list[str] = []
+    may_leave = asyncio.Event()
+
+    async def stand(candidate: str, locks: Locks) -> None:
+        timeout_s = 2 * step_s if candidate == "timed out" else None
+        with suppress(TimeoutError):
+            async with (
+                asyncio.timeout(2 * step_s if candidate == "cancelled" else None),
+                locks.election(NAME, candidate, ttl_s=LONG_TTL_S, timeout_s=timeout_s),
+            ):
+                entered.append(candidate)
+                await may_leave.wait()
+
+    async def check_leader(expected: str | None) -> None:
+        for process in processes:
+            leader = await process(lambda locks: locks.leader(NAME))
+            assert leader == expected, f"a lock names the wrong holder: {leader}, not {expected}"
+
+    standing = []
+    candidates = "first", "timed out", "cancelled", "second", "third"
+    for candidate, process in zip(candidates, cycle(processes)):
+        standing.append(asyncio.ensure_future(process(partial(stand, candidate))))
+        await asyncio.sleep(step_s)
+    await check_leader("first")
+    may_leave.set()
+    await asyncio.wait(standing, timeout=5 * step_s)
+    assert entered == ["first", "second", "third"], f"a lock is not handed on in turn: {entered}"
+    await asyncio.gather(*standing)
+    await check_leader(None)

@@ -1,0 +1,99 @@
+"""Interrupt ``impl.client`` just after it has sent requests, and check what they leave behind."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+from random import Random
+from typing import cast
+
+from impl.client import Client, Transaction
+from impl.testing.checks import promptness
+from impl.testing.checks.lock_handover import LONG_TTL_S, check_handover
+from impl.testing.example.system_under_test import System
+from impl.testing.observation.outcomes import CALL, LOCK
+from impl.testing.simulator.clusters import RECOVERY_S
+from impl.testing.simulator.network import Endpoint
+from impl.testing.workloads.library_client import LimitedClient
+
+FAULTS = "reset", "hang", "cancel", "close"
+TIMEOUT_S = 1.5
+"""Shorter than an attempt, so that one connection that hangs outlasts a request."""
+KEYS = "by command", "by transaction"
+NAME = "interrupted"
+
+
+async def run(system: System, random: Random) -> None:
+    """Try each fault on a client of its own, in a healed cluster."""
+    if system.limits.store.quota:  # it may refuse any write
+        return
+    await promptness.check_prompt(system.loop, system.voters())
+    ports = [node.clients for node in system.voters()]
+    with closing(LimitedClient(ports, 0, system.limits)) as observer:
+        await check_handover([lambda use: use(observer)], 5 * promptness.limit_s(system.loop))
+        for fault in FAULTS:
+            system.note(f"a client has just sent some requests: {fault}")
+            with closing(LimitedClient(ports, 0, system.limits, TIMEOUT_S)) as client:
+                await _interrupt(client, fault, observer, random)
+        await observer.delete(*KEYS)
+
+
+async def _interrupt(client: Client, fault: str, observer: Client, random: Random) -> None:
+    entries = 0
+
+    async def lock() -> None:
+        nonlocal entries
+        async with client.lock(NAME, ttl_s=LONG_TTL_S, timeout_s=TIMEOUT_S):
+            entries += 1
+
+    async def increment(transaction: Transaction) -> None:
+        transaction.write("INCR", KEYS[1])
+
+    now = asyncio.get_running_loop().time
+    await client.delete(*KEYS)  # it connects, and opens a session
+    began_at = now()
+    await client.delete(*KEYS)
+    write_s = now() - began_at
+
+    locking = [] if fault == "close" else [asyncio.create_task(lock())]  # it could not release
+    await asyncio.sleep(random.uniform(0, 6 * write_s))
+    writes = [*map(asyncio.ensure_future, [client.increment(KEYS[0]), client.transact(increment)])]
+    await asyncio.sleep(random.uniform(0, write_s))
+    requests = [*writes, *locking]
+    if fault == "cancel":
+        for request in requests:
+            request.cancel()
+    else:
+        _disconnect(client, fault)
+    _, waiting = await asyncio.wait(requests, timeout=RECOVERY_S)
+    assert not waiting, "a request of a client never ends"
+    await asyncio.sleep(10 * write_s)
+
+    for key, ending in zip(
+        KEYS, await asyncio.gather(*writes, return_exceptions=True), strict=True
+    ):
+        CALL.check_cause(ending, is_disturbed=fault != "reset")
+        CALL.check_effects(ending, int(await observer.get(key) or 0))
+    for ending in await asyncio.gather(*locking, return_exceptions=True):
+        LOCK.check_cause(ending, is_disturbed=fault != "reset")
+        LOCK.check_effects(ending, entries)
+        await _check_released(observer)
+
+
+def _disconnect(client: Client, fault: str) -> None:
+    connection = client._failover._connection
+    if fault == "close":
+        client.close()
+    elif connection is not None and connection.is_open:
+        end = cast(Endpoint, connection._transport)
+        end.hangs = True
+        if fault == "reset":
+            end.reset_connection()
+
+
+async def _check_released(observer: Client) -> None:
+    for _ in range(10):  # a release may be retried
+        if await observer.leader(NAME) is None:
+            return
+        await asyncio.sleep(0.5)
+    raise AssertionError("a lock stays taken, although nobody is inside")
