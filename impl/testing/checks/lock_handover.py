@@ -21,8 +21,11 @@ LONG_TTL_S = 600.0
 """Such a lease does not end by itself during a check."""
 
 
-async def check_handover(processes: Sequence[Process], step_s: float) -> None:
-    """Let five candidates queue for a lock. No acquisition or release takes ``step_s``."""
+async def check_handover(processes: Sequence[Process], step_s: float, place_s: float) -> None:
+    """Let five candidates queue for a lock. No acquisition or release takes ``step_s``.
+
+    The second waits for longer than ``place_s``, so it has to renew its place. The third does not.
+    """
     entered: list[str] = []
     may_leave = asyncio.Event()
 
@@ -42,10 +45,17 @@ async def check_handover(processes: Sequence[Process], step_s: float) -> None:
             assert leader == expected, f"a lock names the wrong holder: {leader}, not {expected}"
 
     standing = []
-    candidates = "first", "timed out", "cancelled", "second", "third"
-    for candidate, process in zip(candidates, cycle(processes)):
+    wait_s = max(step_s, 0.55 * place_s)
+    pauses_s = {
+        "first": step_s,
+        "second": wait_s,
+        "timed out": 0,
+        "cancelled": step_s,
+        "third": wait_s + step_s,
+    }
+    for candidate, process in zip(pauses_s, cycle(processes)):
         standing.append(asyncio.ensure_future(process(partial(stand, candidate))))
-        await asyncio.sleep(step_s)
+        await asyncio.sleep(pauses_s[candidate])
     await check_leader("first")
     may_leave.set()
     await asyncio.wait(standing, timeout=5 * step_s)

@@ -71,9 +71,8 @@ CALL = Operation(
     not_done=(Unavailable, TooLarge, Stopped),
     unknown=(OutcomeUnknown, CancelledError),
 )
-READ = Operation(
-    ("read", "until", "leader"), not_done=(Unavailable, TimeoutError, Stopped, CancelledError)
-)
+READ = Operation(("read", "leader"), not_done=(Unavailable, Stopped, CancelledError))
+UNTIL = Operation(("until",), not_done=(TimeoutError, Stopped, CancelledError))
 LOCK = Operation(
     ("lock", "semaphore", "election"),
     done=(LockLost,),
@@ -91,4 +90,4 @@ BACKUP = Operation(
 COMPACT = Operation(
     ("compact",), not_done=(Unavailable,), unknown=(Stopped, StorageError, CancelledError)
 )
-OUTCOMES = CALL, READ, LOCK, CHANGE, BACKUP, COMPACT
+OUTCOMES = CALL, READ, UNTIL, LOCK, CHANGE, BACKUP, COMPACT

@@ -30,7 +30,8 @@ async def run(system: System, random: Random) -> None:
     await promptness.check_prompt(system.loop, system.voters())
     ports = [node.clients for node in system.voters()]
     with closing(LimitedClient(ports, 0, system.limits)) as observer:
-        await check_handover([lambda use: use(observer)], 5 * promptness.limit_s(system.loop))
+        step_s = 5 * promptness.limit_s(system.loop)
+        await check_handover([lambda use: use(observer)], step_s, system.limits.lock_place_s)
         for fault in FAULTS:
             system.note(f"a client has just sent some requests: {fault}")
             with closing(LimitedClient(ports, 0, system.limits, TIMEOUT_S)) as client:

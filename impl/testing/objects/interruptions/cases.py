@@ -45,11 +45,18 @@ def draw_cases(random: Random) -> list[Case]:
 
     The first is of the first pass. In the second, the leader fails at a later instant. The third
     has a fault that tests most: the asker stops, or leads and is cut off, while a change is open.
+    The last lets requests of a ``Replica`` fail, which no other part of an example uses.
     """
     first, second = (random.choice(first_pass(name)) for name in random.sample([*PROGRAMS], 2))
     later = second._replace(victim=0, instant=random.randrange(INSTANTS))
     hard = random.choice([*filter(_is_hard, first_pass("late addition"))])
-    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard)]
+    program = random.choice([name for name in PROGRAMS if PROGRAMS[name].uses_replica])
+    of_replica = random.choice([*filter(_outlasts_requests, first_pass(program))])
+    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard, of_replica)]
+
+
+def _outlasts_requests(case: Case) -> bool:
+    return case.lasts_s > REQUEST_TIMEOUT_S or case.fault == "stop_in_partition"
 
 
 def _is_hard(case: Case) -> bool:

@@ -16,7 +16,16 @@ from impl.locks import Lease, Locks
 from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.objects.interruptions.journals import Journal, Process, append, read_calls
 from impl.testing.objects.interruptions.timing import ABRUPT_ENDS, Case, Interruption
-from impl.testing.observation.outcomes import BACKUP, CALL, CHANGE, COMPACT, LOCK, READ, Operation
+from impl.testing.observation.outcomes import (
+    BACKUP,
+    CALL,
+    CHANGE,
+    COMPACT,
+    LOCK,
+    READ,
+    UNTIL,
+    Operation,
+)
 from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import RECOVERY_S, Cluster, ReplicaCluster, agree
 from impl.testing.simulator.nodes import Crashed
@@ -64,6 +73,18 @@ class Requests:
             ]
         for request in Random(self.case.seed).sample(others, len(others) - 1):
             self.background.start(request(self.asker))
+        if self.case.fault and not self.needs_all:
+            self.background.start(self._look_for_missed_call())
+
+    async def _look_for_missed_call(self) -> None:
+        """Call at another member during the fault. The victim must not answer without that call."""
+        await self.fault.has_begun.wait()
+        victim = self.fault.victim
+        if await self.call(next(node for node in self.roles if node is not victim)):
+            self.background.start(self.read(victim))
+            self.background.start(self.backup(victim))
+            if self._is_retried:
+                await self.until(victim)
 
     async def heal(self) -> None:
         """Wait until the fault and all requests have ended, and the voters agree."""
@@ -129,9 +150,17 @@ class Requests:
 
     async def read(self, node: Process) -> None:
         """Read the journal, which must have every acknowledged call."""
-        acknowledged = {name for name, ending in self._calls.items() if isinstance(ending, int)}
+        acknowledged = self._acknowledged()
         calls = await self.ask(node, READ, read_calls)
         assert not isinstance(calls, list) or acknowledged <= {*calls}, "a read is stale"
+
+    async def until(self, node: Process) -> None:
+        """Wait without a time limit, and so through any outage, to see every acknowledged call."""
+        least = len(self._acknowledged())
+        await self.ask(node, UNTIL, lambda own: own.until(lambda it: len(it.calls) >= least))
+
+    def _acknowledged(self) -> set[bytes]:
+        return {name for name, ending in self._calls.items() if isinstance(ending, int)}
 
     async def backup(self, node: Process) -> Path:
         """Save a backup, and return where it is if that has succeeded."""
