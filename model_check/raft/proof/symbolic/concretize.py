@@ -55,7 +55,7 @@ from model_check.raft.proof.symbolic.execution.values import (
     quorum,
     size,
 )
-from model_check.raft.proof.symbolic.inputs.pending_reads import ASKER
+from model_check.raft.proof.symbolic.inputs.pending_reads import ASKER, with_distinct_reads
 from model_check.raft.proof.symbolic.inputs.server import (
     CHANGES,
     CONFIRMED_BY,
@@ -312,6 +312,7 @@ def find_example(
             with found:
                 before, event = map(found.real, ended.path.notes["given"])
                 chosen = found.real(options)
+            before = with_distinct_reads(before)
             broken = replay_concretely(obligation, before, event, partial(step, chosen), chosen)
             if broken.is_refuted:
                 break

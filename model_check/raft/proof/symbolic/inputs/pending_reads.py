@@ -7,7 +7,8 @@ request, and a set records only whether it contains that request and whether it 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import fields
+from dataclasses import fields, replace
+from itertools import count
 from typing import Any
 
 import z3
@@ -15,7 +16,7 @@ import z3
 from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
 from model_check.raft.proof.symbolic.execution.records import Record
 from model_check.raft.proof.symbolic.execution.values import SERVER, Id, Term
-from spec.state import ClientId, Read, RequestId
+from spec.state import ClientId, Leader, Read, RequestId, Server
 
 ONE, OTHER, NEW = (RequestId(client_id=ClientId(i), serial_number=1) for i in (1, 2, 3))
 """The IDs of the tracked request, of another waiting one, and of another arriving one."""
@@ -127,3 +128,19 @@ class Earlier:
         if type(rounds) is Earlier:
             return [(rounds.some, rounds.one)]
         return [(z3.BoolVal(True), each) for each in rounds]
+
+
+def with_distinct_reads(server: Server) -> Server:
+    """Give the untracked reads of a concrete example their own IDs, since no read waits twice."""
+    if not isinstance(role := server.role, Leader):
+        return server
+    ids = (replace(OTHER, serial_number=number) for number in count(1))
+
+    def renamed(reads: frozenset[Read]) -> frozenset[Read]:
+        return frozenset(replace(r, read_id=next(ids)) if r.read_id == OTHER else r for r in reads)
+
+    latest, *earlier = (
+        replace(each, confirming=renamed(each.confirming), waiting=renamed(each.waiting))
+        for each in (role.reads, *role.earlier)
+    )
+    return replace(server, role=replace(role, reads=latest, earlier=tuple(earlier)))
