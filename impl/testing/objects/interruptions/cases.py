@@ -61,7 +61,7 @@ def _outlasts_requests(case: Case) -> bool:
 
 def _is_hard(case: Case) -> bool:
     is_leader_cut_off = case.victim == 0 and case.fault in ("partition", "isolate")
-    return is_leader_cut_off or case.fault == "restart"
+    return is_leader_cut_off or case.fault in ("restart", "stop_in_partition")
 
 
 def check_case(case: Case) -> None:
