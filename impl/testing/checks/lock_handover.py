@@ -6,7 +6,7 @@ A lease and a place in the queue end by themselves, so a bug in their cleanup sh
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import cycle
@@ -62,3 +62,14 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
     assert entered == ["first", "second", "third"], f"a lock is not handed on in turn: {entered}"
     await asyncio.gather(*standing)
     await check_leader(None)
+
+
+async def check_released(
+    holder: Callable[[], Awaitable[object]], within_s: int, excused: Collection[str] = ()
+) -> None:
+    """Wait until a lock that nobody is inside has no holder, or one that cannot release it."""
+    for _ in range(within_s):  # a release may be retried
+        if await holder() in (None, *excused):
+            return
+        await asyncio.sleep(1)
+    raise AssertionError("a lock stays taken, although nobody is inside")

@@ -9,7 +9,7 @@ from typing import cast
 
 from impl.client import Client, Transaction
 from impl.testing.checks import promptness
-from impl.testing.checks.lock_handover import LONG_TTL_S, check_handover
+from impl.testing.checks.lock_handover import LONG_TTL_S, check_handover, check_released
 from impl.testing.example.system_under_test import System
 from impl.testing.observation.outcomes import CALL, LOCK
 from impl.testing.simulator.clusters import RECOVERY_S
@@ -78,7 +78,7 @@ async def _interrupt(client: Client, fault: str, observer: Client, random: Rando
     for ending in await asyncio.gather(*locking, return_exceptions=True):
         LOCK.check_cause(ending, is_disturbed=fault != "reset")
         LOCK.check_effects(ending, entries)
-        await _check_released(observer)
+        await check_released(lambda: observer.leader(NAME), within_s=5)
 
 
 def _disconnect(client: Client, fault: str) -> None:
@@ -90,11 +90,3 @@ def _disconnect(client: Client, fault: str) -> None:
         end.hangs = True
         if fault == "reset":
             end.reset_connection()
-
-
-async def _check_released(observer: Client) -> None:
-    for _ in range(10):  # a release may be retried
-        if await observer.leader(NAME) is None:
-            return
-        await asyncio.sleep(0.5)
-    raise AssertionError("a lock stays taken, although nobody is inside")

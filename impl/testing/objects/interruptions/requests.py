@@ -13,7 +13,7 @@ from typing import Any, cast
 from impl.consensus.backup.saved_snapshots import verify
 from impl.errors import Stopped
 from impl.locks import Lease, Locks
-from impl.testing.checks.lock_handover import LONG_TTL_S
+from impl.testing.checks.lock_handover import LONG_TTL_S, check_released
 from impl.testing.objects.interruptions.journals import Journal, Process, append, read_calls
 from impl.testing.objects.interruptions.timing import ABRUPT_ENDS, Case, Interruption
 from impl.testing.observation.outcomes import (
@@ -253,9 +253,5 @@ class Requests:
         unable = [*self.leaving]
         if self.case.fault in ABRUPT_ENDS or (self.case.fault == "restart" and self.needs_all):
             unable.append(self.fault.victim)
-        for _ in range(10):  # a release may be retried
-            holder = await self.ask(node, READ, lambda own: own.leader(name))
-            if holder in (None, *map(str, unable)):
-                return
-            await asyncio.sleep(1)
-        raise AssertionError("a lock stays taken, although nobody is inside")
+        holder = partial(self.ask, node, READ, lambda own: own.leader(name))
+        await check_released(holder, within_s=10, excused=[*map(str, unable)])
