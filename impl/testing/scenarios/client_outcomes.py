@@ -16,10 +16,14 @@ from impl.testing.simulator.clusters import RECOVERY_S
 from impl.testing.simulator.network import Endpoint
 from impl.testing.workloads.library_client import LimitedClient
 
-FAULTS = "reset", "hang", "cancel", "close"
+FAULTS = "reset", "eviction", "hang", "cancel", "close"
+"""An eviction is a reset, before which other clients open sessions."""
+OTHER_SESSIONS = 3
+"""They fill a small session table."""
 TIMEOUT_S = 1.5
 """Shorter than an attempt, so that one connection that hangs outlasts a request."""
-KEYS = "by command", "by transaction"
+KEYS = "by transaction", *(f"by command {number}" for number in range(6))
+"""Each is incremented once. The writes overlap, so that a fault meets each at another stage."""
 NAME = "interrupted"
 
 
@@ -48,7 +52,7 @@ async def _interrupt(client: Client, fault: str, observer: Client, random: Rando
             entries += 1
 
     async def increment(transaction: Transaction) -> None:
-        transaction.write("INCR", KEYS[1])
+        transaction.write("INCR", KEYS[0])
 
     now = asyncio.get_running_loop().time
     await client.delete(*KEYS)  # it connects, and opens a session
@@ -58,21 +62,23 @@ async def _interrupt(client: Client, fault: str, observer: Client, random: Rando
 
     locking = [] if fault == "close" else [asyncio.create_task(lock())]  # it could not release
     await asyncio.sleep(random.uniform(0, 6 * write_s))
-    writes = [*map(asyncio.ensure_future, [client.increment(KEYS[0]), client.transact(increment)])]
-    await asyncio.sleep(random.uniform(0, write_s))
-    requests = [*writes, *locking]
+    writes: dict[str, asyncio.Task[object]] = {}
+    for key in random.sample(KEYS, len(KEYS)):
+        write = client.transact(increment) if key == KEYS[0] else client.increment(key)
+        writes[key] = asyncio.create_task(write)
+        await asyncio.sleep(random.uniform(0, write_s / 2))
+    requests = [*writes.values(), *locking]
     if fault == "cancel":
         for request in requests:
             request.cancel()
     else:
-        _disconnect(client, fault)
+        await _disconnect(client, fault, observer)
     _, waiting = await asyncio.wait(requests, timeout=RECOVERY_S)
     assert not waiting, "a request of a client never ends"
     await asyncio.sleep(10 * write_s)
 
-    for key, ending in zip(
-        KEYS, await asyncio.gather(*writes, return_exceptions=True), strict=True
-    ):
+    endings = await asyncio.gather(*writes.values(), return_exceptions=True)
+    for key, ending in zip(writes, endings, strict=True):
         CALL.check_cause(ending, is_disturbed=fault != "reset")
         CALL.check_effects(ending, int(await observer.get(key) or 0))
     for ending in await asyncio.gather(*locking, return_exceptions=True):
@@ -81,12 +87,15 @@ async def _interrupt(client: Client, fault: str, observer: Client, random: Rando
         await check_released(lambda: observer.leader(NAME), within_s=5)
 
 
-def _disconnect(client: Client, fault: str) -> None:
+async def _disconnect(client: Client, fault: str, observer: Client) -> None:
     connection = client._failover._connection
     if fault == "close":
         client.close()
     elif connection is not None and connection.is_open:
         end = cast(Endpoint, connection._transport)
         end.hangs = True
-        if fault == "reset":
+        if fault == "eviction":
+            for _ in range(OTHER_SESSIONS):
+                await observer._failover.ask("SESSION", "OPEN")
+        if fault != "hang" and connection.is_open:
             end.reset_connection()
