@@ -26,8 +26,10 @@ SETTINGS = {
     "heartbeat": "0.2",
     "request_timeout": str(REQUEST_TIMEOUT_S),
 }
-INSTANTS = 30
-"""About as many as a change of members has."""
+CHANGES = "addition", "removal", "replacement"
+LATER_INSTANTS = range(12, 33)
+"""From shortly before the first configuration of such a change until shortly after its last."""
+RARE = "restore", "evicted session", "restore of replicas", "removal of a replica"
 
 
 def first_pass(program: str) -> list[Case]:
@@ -43,20 +45,21 @@ def first_pass(program: str) -> list[Case]:
 def draw_cases(random: Random) -> list[Case]:
     """Return the cases of one example, each with a timing of its own.
 
-    The first is of the first pass. In the second, the leader fails at a later instant. The third
-    has a fault that tests most: the asker stops, or leads and is cut off, while a change is open.
-    The last lets requests of a ``Replica`` fail, which no other part of an example uses.
+    The first is of the first pass. In the second, the leader fails in the middle of a change. The
+    third has a fault that tests most: the asker stops, or leads and is cut off, while a change is
+    open. The last lets requests fail in a situation that no other part of an example has.
     """
-    first, second = (random.choice(first_pass(name)) for name in random.sample([*PROGRAMS], 2))
-    later = second._replace(victim=0, instant=random.randrange(INSTANTS))
+    first = random.choice(first_pass(random.choice([*PROGRAMS])))
+    change = random.choice(first_pass(random.choice(CHANGES)))
+    later = change._replace(victim=0, instant=random.choice(LATER_INSTANTS))
     hard = random.choice([*filter(_is_hard, first_pass("late addition"))])
-    program = random.choice([name for name in PROGRAMS if PROGRAMS[name].uses_replica])
-    of_replica = random.choice([*filter(_outlasts_requests, first_pass(program))])
-    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard, of_replica)]
+    rare = random.choice([*filter(_outlasts_requests, first_pass(random.choice(RARE)))])
+    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard, rare)]
 
 
 def _outlasts_requests(case: Case) -> bool:
-    return case.lasts_s > REQUEST_TIMEOUT_S or case.fault == "stop_in_partition"
+    is_stop_of_replica = case.fault == "stop_in_partition" and PROGRAMS[case.program].uses_replica
+    return case.lasts_s > REQUEST_TIMEOUT_S or is_stop_of_replica
 
 
 def _is_hard(case: Case) -> bool:

@@ -6,17 +6,21 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from impl.consensus.backup.restore import restore
 from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.sessions import MAX_SESSIONS
 from impl.embedding.objects.change_executor import STUCK_S
+from impl.embedding.objects.dataclass_state_machine import OPEN_SESSION
 from impl.locks import Lease
+from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.checks.slow_leader import check_served_under_load
 from impl.testing.faults.catalog import Nemesis, reset_links_of
 from impl.testing.objects.interruptions.journals import Process
 from impl.testing.objects.interruptions.requests import Requests
-from impl.testing.observation.outcomes import CHANGE
+from impl.testing.observation.outcomes import CALL, CHANGE
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S
 from spec.properties.base import Step
@@ -27,6 +31,16 @@ async def calls(run: Requests) -> None:
     run.arm()
     await asyncio.gather(run.call(run.asker), run.call(run.roles[2]))
     await asyncio.gather(run.call(run.asker), run.read(run.asker), run.read(run.roles[2]))
+
+
+async def evicted_session(run: Requests) -> None:
+    """Call, while another member opens so many sessions that all earlier ones end."""
+    run.arm()
+    run.evicts_sessions = True
+    run.background.start(run.call(run.asker))
+    await run.fault.has_begun.wait()
+    opening = partial(run.roles[2].raft.write, [OPEN_SESSION] * MAX_SESSIONS)
+    await run.ask(run.roles[2], CALL, lambda own: own._caller.retry(opening))
 
 
 async def long_holder(run: Requests) -> None:
@@ -138,7 +152,24 @@ async def restored_backup(run: Requests) -> None:
     """Make some calls, and then start all members from a backup."""
     await calls(run)
     await run.check()
-    saved = verify(await run.backup(run.asker))
+    await _restore(run, await run.backup(run.asker))
+
+
+async def restored_locks(run: Requests) -> None:
+    """Release a lock during the fault. Its fencing tokens must grow, even after a restore."""
+    lock = partial(run.lock, name="restored lock", ttl_s=LONG_TTL_S)
+    run.background.start(run.lock(run.asker, "held lock", hold_s=0.5, ttl_s=LONG_TTL_S))
+    await asyncio.sleep(0.3)
+    await calls(run)
+    await run.check()
+    backup = await run.backup(run.asker)
+    await lock(run.asker)
+    await _restore(run, backup)
+    await lock(run.roles[2])
+
+
+async def _restore(run: Requests, backup: Path) -> None:
+    saved = verify(backup)
     members = dict(run.asker.process.settings.members)
     for node in run.cluster.nodes:
         node.kill()
@@ -183,6 +214,7 @@ class Program(NamedTuple):
 
 PROGRAMS = {
     "calls": Program(calls),
+    "evicted session": Program(evicted_session),
     "long holder": Program(long_holder),
     "addition": Program(addition),
     "late addition": Program(late_addition),
@@ -190,7 +222,7 @@ PROGRAMS = {
     "removal": Program(removal),
     "replacement": Program(replacement),
     "takeover": Program(takeover, size=2),
-    "restore": Program(restored_backup),
+    "restore": Program(restored_locks),
     "cancelled start": Program(cancelled_start),
     "overloaded leader": Program(overloaded_leader, is_interrupted=False),
     "restore of replicas": Program(restored_backup, uses_replica=True),

@@ -48,6 +48,8 @@ class Requests:
         """The members that a change may remove."""
         self.needs_all = len(cluster.nodes) < 3
         """Whether the fault of any member can leave the others without a majority."""
+        self.evicts_sessions = False
+        """If so, any call that is retried may have an unknown outcome."""
         self._is_retried = not isinstance(cluster, ReplicaCluster)
         self._is_healed = True
         self._numbers = count()
@@ -106,7 +108,7 @@ class Requests:
     def _is_disturbed(self, node: Process) -> bool:
         if self._is_healed:
             return False
-        if node in self.leaving or self.needs_all:
+        if node in self.leaving or self.needs_all or (self.evicts_sessions and self.case.fault):
             return True
         return self.fault.defeats_retries(node) if self._is_retried else bool(self.case.fault)
 
@@ -145,7 +147,8 @@ class Requests:
         has_begun = not self.fault.has_begun.is_set()
         self._calls[name] = ending = await self.ask(node, CALL, partial(append, name))
         if has_begun and self.case.fault == "restart" and node is self.fault.victim:
-            CALL.check_cause(ending, is_disturbed=self.needs_all or bool(self.leaving))
+            is_disturbed = self.needs_all or self.evicts_sessions or bool(self.leaving)
+            CALL.check_cause(ending, is_disturbed=is_disturbed)
         return isinstance(ending, int)
 
     async def read(self, node: Process) -> None:
