@@ -75,7 +75,7 @@ def test_a_script_changes_nothing_at_each_limit_in_the_manual(tmp_path) -> None:
     manual = (ROOT / "docs/store/scripts.md").read_text("utf-8")
     table = manual.partition("| A script's limit on |")[2].partition("\n\n")[0]
     assert re.findall(r"^\| (.*?) \|", table, re.MULTILINE) == [*LIMITS]
-    nodes = Nodes(tmp_path, 1, **SLOW, max_client_memory="32M")
+    nodes = Nodes(tmp_path, 1, **SLOW, max_client_memory="32M", request_timeout="20s")
     try:
         nodes.start()
         port = nodes.leader().clients
