@@ -14,7 +14,7 @@ import pytest
 import redis
 
 from impl.client import Client
-from tests.support.old_version import PEERS, shared_source
+from tests.support.old_version import shared_source, with_each_peer
 from tests.support.processes import ROOT, SLOW, Node, Nodes, eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -59,7 +59,7 @@ def has_one_cluster_id(nodes: Nodes) -> bool:
 
 @pytest.mark.parametrize(
     ("old_root", "has_older_format"),
-    [("256bd4b", True), ("60b23bd", True), *((release, False) for release in PEERS)],
+    [("256bd4b", True), ("60b23bd", True), *with_each_peer(False)],
     indirect=["old_root"],
 )
 def test_a_cluster_is_upgraded_and_rolled_back_under_load(
@@ -144,7 +144,7 @@ def test_a_disk_lost_during_an_upgrade_is_replaced_after_it(old_root, emptied, t
         nodes.stop()
 
 
-@pytest.mark.parametrize("old_root", PEERS, indirect=True)
+@pytest.mark.parametrize("old_root", with_each_peer(), indirect=True)
 def test_a_disk_of_either_version_is_replaced_during_an_upgrade(old_root, tmp_path) -> None:
     """Both versions replace lost disks, so the replacement need not wait for the upgrade."""
     nodes = Nodes(tmp_path, 3, **SLOW)

@@ -11,7 +11,7 @@ import pytest
 from impl.embedding.codec.base import Packing, Refused
 from impl.embedding.codec.hints import codec_of
 from tests.promises import corpus
-from tests.support.old_version import PEERS, WITH_LIBRARY, python_of, shared_source
+from tests.support.old_version import WITH_LIBRARY, python_of, shared_source, with_each_peer
 from tests.support.processes import PATIENCE_S, ROOT, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -78,7 +78,7 @@ def test_the_programs_of_a_release_still_work_and_open_its_data(release, old, tm
 
 
 @pytest.mark.parametrize("is_corpus", [False, True], ids=["catalogue", "corpus"])
-@pytest.mark.parametrize("release", PEERS)
+@pytest.mark.parametrize("release", with_each_peer())
 def test_members_are_upgraded_and_rolled_back(is_corpus, release, old, tmp_path) -> None:
     with Members(release if is_corpus else "catalogue", tmp_path) as members:
         for member in 1, 2, 3:

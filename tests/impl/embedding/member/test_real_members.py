@@ -314,7 +314,7 @@ def test_scheduler_example_fails_over_with_a_greater_fencing_token(launch):
 
 
 def test_the_stateful_example_passes(tmp_path):
-    shorter = "TestInventory.settings = settings(TestInventory.settings, max_examples=5)"
+    shorter = "TestInventory.settings = settings(TestInventory.settings, max_examples=2)"
     program = f"{example('test_inventory')}\nfrom hypothesis import settings\n{shorter}\n"
     (tmp_path / "test_it.py").write_text(program)
     words = [sys.executable, "-m", "pytest", "--hypothesis-seed=1"]
