@@ -34,7 +34,7 @@ def ask_cvc5(text: str, seed: int, limit_s: float, *, has_triggers: bool = True)
     """Return cvc5's answer to a script; raise ``ImportError`` if cvc5 is missing."""
     import cvc5
 
-    solver = cvc5.Solver()
+    solver = cvc5.Solver(cvc5.TermManager())
     if has_triggers:
         solver.setOption("user-pat", "strict")  # lemmas only at their triggers, like z3
     else:
