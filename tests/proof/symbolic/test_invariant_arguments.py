@@ -176,17 +176,39 @@ def description(name, value):
         yield f"{name} == {value}"
 
 
+def assert_not_excluded(arguments):
+    """Assert that the proof refutes an invariant that is false only for these arguments."""
+    conditions = [
+        text for pair in zip("ab", arguments, strict=False) for text in description(*pair)
+    ]
+    body = f"False if {' and '.join(conditions)} else None"
+    never = invariant(parameters(map(type, arguments)), body)
+    assert never.predicate(*arguments) is False
+    assert "returns False" in doubt_about(never), never.title
+
+
 @SIGNATURES
 @COUNTS
 def test_the_assumptions_exclude_no_real_arguments(kinds, count):
     real = real_arguments()[kinds]
     for arguments in Random(count).sample(real, min(count // 2, len(real))):
-        conditions = [
-            text for pair in zip("ab", arguments, strict=False) for text in description(*pair)
-        ]
-        never = invariant(parameters(kinds), f"False if {' and '.join(conditions)} else None")
-        assert never.predicate(*arguments) is False
-        assert "returns False" in doubt_about(never), never.title
+        assert_not_excluded(arguments)
+
+
+def differing_fields(servers):
+    a, b = servers
+    return {each.name for each in fields(Server) if getattr(a, each.name) != getattr(b, each.name)}
+
+
+def test_two_servers_may_differ_in_each_field_in_which_real_ones_do():
+    """A random pair often agrees in most fields, so it would not show that they are shared."""
+    real = real_arguments()[Server, Server]
+    untested = {name for pair in real for name in differing_fields(pair)}
+    assert {"durable_index", "configuration", "configuration_index"} <= untested
+    while untested:
+        pair = max(real, key=lambda pair: len(differing_fields(pair) & untested))
+        assert_not_excluded(pair)
+        untested -= differing_fields(pair)
 
 
 def test_the_real_runs_have_snapshots_changes_of_members_and_lost_writes():
