@@ -101,6 +101,7 @@ def test_a_long_command_ends_soon_after_its_node_has_fallen_silent(run_scenario,
 
 
 @pytest.mark.parametrize("fault", ["is reset", "hangs"])
+@pytest.mark.slow
 def test_a_long_command_outlasts_one_failed_probe(run_scenario, fault) -> None:
     async def scenario(operator, *_) -> None:
         with closing(Failover(addresses_of(operator.by_role()[:1]), attempt_s=8)) as failover:
