@@ -3,6 +3,7 @@
 * ``models``                       the model that the flags describe
 * ``selection``                    how its check is presented
 * ``advice``                       what to run after a check
+* ``forecast``                     how large and how long a search will be
 * ``installed_rules``              the refusal to check installed rules in an edited clone
 * ``mutants``                      the table of mutants
 * ``lost_disk``                    all scenarios of ``--with lost-disk``
