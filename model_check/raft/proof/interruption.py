@@ -74,8 +74,11 @@ def remembering_ctrl_c() -> Iterator[None]:
 @contextmanager
 def worker_pool(processes: int) -> Iterator[ProcessPoolExecutor]:
     """Start processes that give up their queries when the block ends, for whatever reason."""
-    must_stop = multiprocessing.Event()
-    pool = ProcessPoolExecutor(processes, initializer=_become_worker, initargs=(must_stop,))
+    # The workers of a fork server are not children of this process, so `time` would miss them.
+    method = multiprocessing.get_start_method()
+    context = multiprocessing.get_context("spawn" if method == "forkserver" else method)
+    must_stop = context.Event()
+    pool = ProcessPoolExecutor(processes, context, _become_worker, (must_stop,))
     try:
         yield pool
     finally:
