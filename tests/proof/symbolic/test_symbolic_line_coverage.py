@@ -114,6 +114,7 @@ def replayed_in_turns(wanted: dict[tuple[str, str], set[Line]], *conditions) -> 
 
     Events share functions. One at a time, each would search all its paths for the others' lines.
     """
+    proof_of.cache_clear()  # a used proof does not execute again what it has merged
     missing = {subject: set(lines) for subject, lines in wanted.items()}
     turns = deque(replays(*subject, lines, *conditions) for subject, lines in missing.items())
     found = set()
