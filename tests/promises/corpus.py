@@ -525,7 +525,10 @@ PROGRAMS = {
     "2df8f548": {**COMMON, **{name: keeper(*each) for name, each in VALUES_OF_0_5.items()}},
 }
 """By the commit of the release."""
-EXACT = "2df8f548", "f3cbb8a8", "74e265a8", "80ce6218", "9d288930", "6ff4ecf8", "329df631"
+EXACT = (
+    *("2df8f548", "f3cbb8a8", "74e265a8", "80ce6218"),
+    *("9d288930", "6ff4ecf8", "329df631", "51735331"),
+)
 """The programs of these releases get values that are identical, and not only equal."""
 PROGRAMS |= dict.fromkeys(EXACT, PROGRAMS["2df8f548"])
 PROGRAMS["2df8f548"] = PROGRAMS["2df8f548"] | LOCAL_DEFAULTS

@@ -1,4 +1,4 @@
-"""Defaults, sentinels and generic classes beside the real code of 0.8 and 0.9."""
+"""Defaults, sentinels and generic classes beside the real code of 0.8 and later releases."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from tests.support.processes import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
-RELEASES = {"0.8": "6ff4ecf8", "0.9": "329df631"}
+RELEASES = {"0.8": "6ff4ecf8", "0.9": "329df631", "0.10": "51735331"}
 CALLS = {
-    # The result at an upgraded member: beside 0.8, beside 0.9, and once all are upgraded.
+    # The result at an upgraded member: beside 0.8, beside 0.9, and once all run 0.10 or later.
     "Shop.move": ("False", "False", "False"),
     "Shop.move, floor=2": ("True", "True", "False"),
     "Shop.label": ("False", "True", "False"),
