@@ -9,8 +9,10 @@ import pytest
 from tests import mutants
 from tests.mutants import FOUND_AT_RANDOM, KILLED_BY_A_TEST, ROOT, apply, find, names, run_mutant
 
+WITH_A_TEST = names(KILLED_BY_A_TEST)
 
-@pytest.mark.parametrize("name", [*names(KILLED_BY_A_TEST), *names(FOUND_AT_RANDOM)])
+
+@pytest.mark.parametrize("name", [*WITH_A_TEST, *names(FOUND_AT_RANDOM)])
 def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
     mutant = find(name)
     assert mutant.patches
@@ -20,7 +22,7 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
     apply(mutant.patches, tmp_path)
     for file in tmp_path.rglob("*.py"):
         compile(file.read_bytes(), file, "exec")
-    if name in names(KILLED_BY_A_TEST):
+    if name in WITH_A_TEST:
         file, *_, test = mutant.noticed_by.partition("[")[0].split("::")
         assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
 
