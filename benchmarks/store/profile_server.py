@@ -194,6 +194,11 @@ class Cluster:
             member.node.time.tick(CONFIGURATION)
         self.work()
 
+    def lag(self) -> int:
+        """Return how many of the leader's commits the followers have yet to learn."""
+        latest = self.leader.node.server.commit_index
+        return sum(latest - member.node.server.commit_index for member in self._members.values())
+
     def work(self) -> None:
         """Run the nodes in turn until no calls or messages are pending."""
         watch, packets = self._watch, self._packets
@@ -236,17 +241,19 @@ async def profile(name: str, clients: int, rounds: int, watch: Stopwatch) -> Spe
     for connection in connections:
         connection.connection_made(replies)
     found: list[Spent] = []
-    for asked in range(0, rounds * clients, clients):
+    while len(found) < rounds:
         commands = [command(name, random) for _ in connections]
+        lag, replies.count = cluster.lag(), 0
         gc.collect(0)
         watch.switch(REST)
         watch.spent.clear()
         for connection, data in zip(connections, commands, strict=True):
             connection.data_received(data)
         cluster.work()
-        found.append(watch.spent.copy())
+        if cluster.lag() == lag:  # or the followers have done some of this work in another round
+            found.append(watch.spent.copy())
         await asyncio.sleep(0)  # a slow reply may have yielded to the event loop
-        while replies.count < asked + clients:
+        while replies.count < clients:
             cluster.work()
             await asyncio.sleep(0)
     table: Spent = defaultdict(float)

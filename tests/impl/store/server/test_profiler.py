@@ -6,17 +6,19 @@ import re
 import subprocess
 import sys
 
+import pytest
 
-def test_profiler_attributes_time_to_each_stage_of_set_and_get() -> None:
-    command = [
-        sys.executable,
-        "-m",
-        "benchmarks.store.profile_server",
-        "--clients",
-        "3",
-        "--rounds",
-        "5",
-    ]
+AS_USUAL = ["-m", "benchmarks.store.profile_server", "--rounds", "5"]
+WITHOUT_PAUSES = """
+from benchmarks.store.profile_server import Member, main
+Member.now = staticmethod(lambda: 0.0)  # so the followers learn of a commit only in the next round
+main()
+"""
+
+
+@pytest.mark.parametrize("how", [AS_USUAL, ["-c", WITHOUT_PAUSES, "--rounds", "1"]])
+def test_profiler_attributes_time_to_each_stage_of_set_and_get(how: list[str]) -> None:
+    command = [sys.executable, *how, "--clients", "3"]
     printed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
     rows = re.findall(r"^(\D+?) +([\d.]+) +([\d.]+) +([\d.]+) +([\d.]+)$", printed, re.MULTILINE)
     *stages, together = [(name, *map(float, cells)) for name, *cells in rows]
