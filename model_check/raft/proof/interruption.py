@@ -10,16 +10,18 @@ import gc
 import multiprocessing
 import signal
 import threading
-from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor, wait
+from collections.abc import Collection, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from multiprocessing.synchronize import Event
 from types import FrameType
-from typing import Any
+from typing import Any, TypeVar
 
 import z3
 
-POLL_S = 0.1
+from impl.deferred_signals import POLL_S, deferring_signals, first_completed
+
+T = TypeVar("T")
 GC_THRESHOLD = 50_000
 """The GC threshold of a worker. z3 terms are many and acyclic, so the default one costs 10%."""
 
@@ -33,22 +35,33 @@ z3.Z3_enable_concurrent_dec_ref(z3.main_ctx().ref())
 def check(solver: Any) -> Any:
     """Return a z3 solver's answer, or raise ``KeyboardInterrupt`` once the proof must stop."""
     solver.set("ctrl_c", False)
-    with ThreadPoolExecutor(1) as thread:
+    with deferring_signals(), ThreadPoolExecutor(1) as thread:
         answer = thread.submit(solver.check)
         try:
-            while not _must_stop.is_set():
-                if wait([answer], POLL_S).done:
-                    return answer.result()
-            raise KeyboardInterrupt
+            return result_of(answer)
         finally:
             while not answer.done():  # z3 ignores an interrupt before it has begun
                 solver.interrupt()
                 wait([answer], POLL_S)
 
 
+def result_of(future: Future[T]) -> T:
+    """Wait for a result, or raise ``KeyboardInterrupt`` once the proof must stop."""
+    while not completed([future], POLL_S):
+        pass
+    return future.result()
+
+
+def completed(futures: Collection[Future[T]], timeout_s: float) -> set[Future[T]]:
+    """Wait for some of the futures, or raise ``KeyboardInterrupt`` if the proof must stop."""
+    if _must_stop.is_set():
+        raise KeyboardInterrupt
+    return first_completed(futures, timeout_s)
+
+
 @contextmanager
 def remembering_ctrl_c() -> Iterator[None]:
-    """Raise ``KeyboardInterrupt`` again at the next query, and at the end of the block.
+    """Raise ``KeyboardInterrupt`` again at the next wait, and at the end of the block.
 
     The first one is lost if it is raised in the destructor of a z3 term, or in a call of ctypes.
     """
@@ -73,17 +86,21 @@ def remembering_ctrl_c() -> Iterator[None]:
 
 @contextmanager
 def worker_pool(processes: int) -> Iterator[ProcessPoolExecutor]:
-    """Start processes that give up their queries when the block ends, for whatever reason."""
+    """Start processes that give up their queries when the block ends, for whatever reason.
+
+    Within the block, only ``result_of`` and ``completed`` notice Ctrl-C.
+    """
     # The workers of a fork server are not children of this process, so `time` would miss them.
     method = multiprocessing.get_start_method()
     context = multiprocessing.get_context("spawn" if method == "forkserver" else method)
-    must_stop = context.Event()
-    pool = ProcessPoolExecutor(processes, context, _become_worker, (must_stop,))
-    try:
-        yield pool
-    finally:
-        must_stop.set()
-        pool.shutdown(cancel_futures=True)
+    with deferring_signals():
+        must_stop = context.Event()
+        pool = ProcessPoolExecutor(processes, context, _become_worker, (must_stop,))
+        try:
+            yield pool
+        finally:
+            must_stop.set()
+            pool.shutdown(cancel_futures=True)
 
 
 def _become_worker(must_stop: Event) -> None:
