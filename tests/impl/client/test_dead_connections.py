@@ -119,6 +119,7 @@ def test_a_long_command_outlasts_one_failed_probe(run_scenario, fault) -> None:
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("also_reads", [False, True])
 def test_a_client_of_a_slow_cluster_backs_off(run_scenario, also_reads) -> None:
     async def scenario(_, *nodes) -> None:
