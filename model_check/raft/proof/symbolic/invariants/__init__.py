@@ -12,4 +12,5 @@ Reading order:
 4. ``translation``: the Python that an invariant may use, beyond the ``subset`` of the rules
 5. ``refutation``: the search that could refute an invariant that stays open
 6. ``proof``: which invariants are tried, and the obligation of each path
+7. ``second_opinion``: what is reported if a random walk violates an invariant
 """
