@@ -69,7 +69,8 @@ class Threads(Model[Shared, Any, Turn, Any]):
         found: object = self.step(thread, state.threads[thread], state.memory, choice)
         if not isinstance(found, tuple) or len(found) != 2:
             problem = f"step() must return the thread's state and the memory, not {written(found)}"
-            problem += "; use choices() for nondeterminism" * isinstance(found, list)
+            if isinstance(found, list):
+                problem += "; use choices() for nondeterminism"
             raise ModelError(problem).at(definition_of(self.step))
         own, memory = found
         threads = (*state.threads[:thread], own, *state.threads[thread + 1 :])
