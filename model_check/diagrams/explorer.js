@@ -69,7 +69,8 @@ const Explorer = {
       .map((violation) => `✗ ${violation.title} was violated at step ${Run.name(violation.at)}`)
       .join("; ");
     const all = data.properties.length;
-    this.list("properties", `${all - violations.length} of ${all} properties hold`, data.properties);
+    const summary = `${all - violations.length} of ${all} properties hold, counting “No step fails”`;
+    this.list("properties", summary, data.properties);
     const bounds = data.bounds
       .map((sentence) => sentence.split(":")[0])
       .filter((name) => name !== "requests") // its sentence has no number to show
