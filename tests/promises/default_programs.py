@@ -208,6 +208,11 @@ def new_process(source: str) -> ModuleType:
     return module
 
 
+def values_in(state) -> str:
+    """Describe an object. A stored ``Counter`` is an equal ``dict`` once a snapshot is loaded."""
+    return repr((state.notes, [dict(v) if isinstance(v, dict) else v for v in state.kept]))
+
+
 def outcome_of(program: Program) -> dict[str, object]:
     """Return the results of the calls, whether a member has stopped, and whether copies differ."""
     source, results, modules = program.source(), [], {}
@@ -226,7 +231,7 @@ def outcome_of(program: Program) -> dict[str, object]:
         results.append(await replicated.call(modules[1].Kind.change_what_is_kept))
 
     def copy_at(member):
-        return simulation.run(member, lambda replicated: replicated.read(lambda s: repr(s)))
+        return simulation.run(member, lambda replicated: replicated.read(values_in))
 
     class Processes(Simulation):
         def _configure(self, node):

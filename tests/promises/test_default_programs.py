@@ -21,6 +21,10 @@ def is_compared(program: Program) -> bool:
     return "compares" in program.use and program.call != "passed"
 
 
+def is_sentinel(program: Program) -> bool:
+    return is_compared(program) and program.kind != "int for Decimal"  # no number is one
+
+
 def is_stored_or_changed(program: Program) -> bool:
     return (
         "compares" not in program.use and bool(program.default.change) and program.call != "passed"
@@ -37,7 +41,8 @@ DIFFERENCES = [
     ("0.9", lambda p: is_compared(p) and (is_skipped(p) or p.default.is_mutable)),
     ("0.10", lambda p: is_stored_or_changed(p) and p.place != "signature" and p.route in NAMES_IT),
     ("0.10", lambda p: is_compared(p) and p.route == "a setter"),
-    ("0.10", lambda p: p.default.is_converted and is_skipped(p) and not is_compared(p)),
+    ("0.10", lambda p: p.default.is_converted and is_skipped(p) and not is_sentinel(p)),
+    ("0.8 0.9", lambda p: p.kind == "Counter" and is_skipped(p)),
 ]
 """The programs that may differ from a release. docs/upgrading.md has each row, with its reason."""
 NAMES_IT = "a helper", "a factory"
@@ -47,9 +52,14 @@ REPORTED = [
     Program("int for Decimal", "signature", "stores", "itself", "skipped before a keyword"),
     Program("dataclass", "module", "compares", "a setter", "omitted"),
     Program("list", "class", "compares and changes", "a helper", "omitted"),
+    Program("Counter", "module", "stores", "itself", "skipped before a keyword"),
 ]
-"""Three that 0.10 got wrong, and one whose members must stop."""
+"""Three that 0.10 got wrong, one whose members must stop, and one of the last row."""
 PARTS = 8
+
+
+def exceptions_for(release: str) -> list:
+    return [applies for releases, applies in DIFFERENCES if release in releases.split()]
 
 
 def problems_of(program: Program, today: dict, earlier: dict[str, dict]) -> list[str]:
@@ -57,7 +67,7 @@ def problems_of(program: Program, today: dict, earlier: dict[str, dict]) -> list
     problems = [
         f"{program}: today {today}, in {release} {outcome}"
         for release, outcome in earlier.items()
-        if outcome != today and not any(r == release and has(program) for r, has in DIFFERENCES)
+        if outcome != today and not any(has(program) for has in exceptions_for(release))
     ]
     if today["differ"] and not today["has_stopped"]:
         problems.append(f"{program}: the copies differ, and no member has stopped")
