@@ -108,15 +108,6 @@ async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> 
     await check_clears(loop, "a status lists a missing peer", missing)
 
 
-async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
-    """Check that nodes without clients count no queued requests, which would slow later ones."""
-
-    def busy() -> list[str]:
-        return [str(node) for node in nodes if node.raft.queued or node.raft.queued_bytes]
-
-    await check_clears(loop, "requests stay queued without any client", busy)
-
-
 async def check_compacted(
     loop: NetworkLoop, nodes: Sequence[ServerNode], limits: CompactionLimits
 ) -> None:

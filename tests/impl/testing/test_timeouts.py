@@ -1,0 +1,83 @@
+"""The monitor of deadlines reports a stranded request, and none that a fault explains."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import nullcontext
+
+import pytest
+
+from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.reads import Reads
+from impl.consensus.transport.wire import Forward
+from impl.testing import Operator, simulate
+from impl.testing.faults.catalog import Nemesis
+from impl.testing.monitors.deadlines import DeadlineMonitor
+from impl.testing.observation.taps import tap
+
+READ, WRITE = ("GET", "k"), ("SET", "k", "1")
+
+
+def ask_a_follower(words, disturb):
+    """Send a command again and again for longer than its timeout, and return the first reply."""
+
+    async def run(operator):
+        DeadlineMonitor(operator)
+        await operator.start()
+        await asyncio.sleep(1)
+        follower, asking = operator.by_role()[-1], []
+        with disturb(operator, follower):
+            for _ in range(25):
+                asking.append(asyncio.create_task(follower.ask(*words)))
+                await asyncio.sleep(0.1)
+        return (await asyncio.gather(*asking))[0]
+
+    with simulate() as simulation:
+        return simulation.run(run(Operator(simulation.loop, simulation.disks, 3)))
+
+
+@pytest.mark.parametrize(
+    ("words", "owner", "name_of"),
+    [(READ, Reads, "read_id"), (WRITE, Forwarding, "request_id")],
+    ids=["read", "write"],
+)
+def test_a_request_whose_response_is_ignored_is_reported(words, owner, name_of):
+    on_answer, ignored = owner.on_answer, []
+
+    def ignore_first(self, answer):
+        ignored.append(getattr(answer, name_of))
+        if ignored[-1] != ignored[0]:
+            on_answer(self, answer)
+
+    with pytest.MonkeyPatch.context() as patch:
+
+        def disturb(*_):
+            patch.setattr(owner, "on_answer", ignore_first)
+            return nullcontext()
+
+        with pytest.raises(AssertionError, match="no fault explains a timeout"):
+            ask_a_follower(words, disturb)
+
+
+@pytest.mark.parametrize("words", [READ, WRITE], ids=["read", "write"])
+def test_a_partition_explains_timeouts(words):
+    def cut_off(operator, node):
+        return Nemesis(operator).separate([node], operator.others(node))
+
+    assert ask_a_follower(words, cut_off).startswith(("NOLEADER", "UNKNOWN", "TRYAGAIN"))
+
+
+def test_a_lost_message_explains_the_timeout_of_its_write():
+    lost = []
+
+    def lose_first(deliver, peer, message):
+        if isinstance(message, Forward) and not lost:
+            lost.append(message)
+        else:
+            deliver(peer, message)
+
+    def disturb(operator, _):
+        tap(operator.by_role()[0].process.peers, "deliver", lose_first)
+        return nullcontext()
+
+    assert ask_a_follower(WRITE, disturb).startswith("UNKNOWN")
