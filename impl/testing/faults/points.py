@@ -17,12 +17,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 from random import Random
+from typing import Any
 
 from impl.consensus.transport.wire import PeerMessage
 from impl.testing.observation.situations import Situation
 from impl.testing.observation.taps import tap
 from impl.testing.observation.timeline import Timeline
-from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.clusters import Cluster
 from impl.testing.simulator.nodes import Node
 
 
@@ -60,7 +61,7 @@ class Point:
 class Points:
     """Tells its listeners of each point that a node of a cluster reaches."""
 
-    def __init__(self, cluster: Operator, timeline: Timeline) -> None:
+    def __init__(self, cluster: Cluster[Any], timeline: Timeline) -> None:
         self.listeners: list[Callable[[Point], None]] = []
         self._counts: Counter[tuple[str, str]] = Counter()
         self._last_operation: dict[Node, str] = {}

@@ -30,8 +30,3 @@ def victim_at(point: Point, weakness: str, nemesis: Nemesis, random: Random) -> 
         return None
     victim: Node = random.choice(others) if weakness == "transfer" and others else leader
     return victim
-
-
-def fill_at_once(node: Node) -> None:
-    """Fill a disk before its fault begins, so that the operation at the point fails."""
-    node.disk.is_full, node.disk.free_pages, node.disk.frees = True, 0, 0

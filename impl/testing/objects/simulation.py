@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
+from functools import partial
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
 from impl.embedding.classes.schema import Schema
@@ -18,6 +19,7 @@ from impl.testing.simulator.nodes import EmbeddedNode
 S = TypeVar("S")
 R = TypeVar("R")
 P = ParamSpec("P")
+Use = Callable[[Replicated[Any]], Awaitable[object]]
 
 SETTINGS: Options = {"snapshot_entries": 8, "request_timeout": 30, "heartbeat": 0.1}
 """Snapshots are frequent, so that short tests restore some."""
@@ -62,6 +64,10 @@ class ObjectNode(EmbeddedNode[Replicated[S]]):
     async def call(self, begin: Callable[[], Awaitable[R]]) -> R:
         """Run a coroutine in the process, which outlives the removal of its member."""
         return await (begin() if self._is_removed else super().call(begin))
+
+    async def use(self, use: Use) -> object:
+        """Make a ``request`` with the member of the current process."""
+        return await self.request(partial(use, self.host))
 
 
 class _Objects(Cluster[ObjectNode[S]]):

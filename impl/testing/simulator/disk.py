@@ -53,6 +53,10 @@ class Disk:
         else:
             call()
 
+    def fill(self) -> None:
+        """Leave no room even for the operation that is about to begin."""
+        self.is_full, self.free_pages, self.frees = True, 0, 0
+
     def take_page(self) -> bool:
         """Use up one free page of the simulated disk, and return whether the write fits."""
         self.free_pages -= 1

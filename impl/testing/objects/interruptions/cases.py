@@ -42,8 +42,8 @@ def first_pass(program: str) -> list[Case]:
     ]
 
 
-def draw_cases(random: Random) -> list[Case]:
-    """Return the cases of one example, each with a timing of its own.
+def draw_case(random: Random) -> Case:
+    """Return the case of one example, which is of one of four kinds.
 
     The first is of the first pass. In the second, the leader fails in the middle of a change. The
     third has a fault that tests most: the asker stops, or leads and is cut off, while a change is
@@ -54,7 +54,7 @@ def draw_cases(random: Random) -> list[Case]:
     later = change._replace(victim=0, instant=random.choice(LATER_INSTANTS))
     hard = random.choice([*filter(_is_hard, first_pass("late addition"))])
     rare = random.choice([*filter(_outlasts_requests, first_pass(random.choice(RARE)))])
-    return [case._replace(seed=random.randrange(1000)) for case in (first, later, hard, rare)]
+    return random.choice([first, later, hard, rare])._replace(seed=random.randrange(1000))
 
 
 def _outlasts_requests(case: Case) -> bool:
