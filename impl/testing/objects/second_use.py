@@ -31,12 +31,16 @@ async def check(
     (new := cluster.prepare(len(members) + 1)).start()
     address = cluster.address_of(new)
     first, second, third = members
-    await _use_as_leader(cluster, first, uses, lambda own: own.add_member(new.member, address))
-    await _use_as_leader(cluster, second, uses, lambda own: own.remove_member(new.member))
+    await _use_as_leader(cluster, first, uses)
+    await _insist(first, "an addition", lambda own: own.add_member(new.member, address))
+    await _use_as_leader(cluster, second, uses)
+    await _use_as_leader(cluster, new, {})
+    await _insist(second, "the leader's removal", lambda own: own.remove_member(new.member))
     new.kill()
     cluster.forget(new)
+    await _use_as_leader(cluster, third, uses)
     await asyncio.gather(  # both take seconds, so they share them
-        _use_as_leader(cluster, third, uses, add_absent_member),
+        _insist(third, "a refused addition", add_absent_member),
         check_handover([node.use for node in members], HANDOVER_S, PLACE_S),
     )
 
@@ -49,7 +53,7 @@ async def add_absent_member(own: Replicated[Any]) -> None:
 
 
 async def _use_as_leader(
-    cluster: Cluster[ObjectNode[Any]], node: ObjectNode[Any], uses: Mapping[str, Use], change: Use
+    cluster: Cluster[ObjectNode[Any]], node: ObjectNode[Any], uses: Mapping[str, Use]
 ) -> None:
     async def transfer(own: Replicated[Any]) -> None:
         own.node.transfer_leadership(node.raft.server.server_id)
@@ -59,10 +63,14 @@ async def _use_as_leader(
         assert cluster.loop.now < deadline, f"leadership cannot be transferred to {node} again"
         await cluster.by_role()[0].use(transfer)
         await until(cluster.loop, lambda: node.leads, within_s=1)
-    for name, use in {**uses, "a change of members": change}.items():
-        try:
-            await asyncio.wait_for(node.use(use), RECOVERY_S)
-        except (ClientError, StorageError, TimeoutError) as error:
-            raise AssertionError(
-                f"an operation does not work again after healing: {name} at {node}: {error!r}"
-            ) from None
+    for name, use in uses.items():
+        await _insist(node, name, use)
+
+
+async def _insist(node: ObjectNode[Any], name: str, use: Use) -> None:
+    try:
+        await asyncio.wait_for(node.use(use), RECOVERY_S)
+    except (ClientError, StorageError, TimeoutError) as error:
+        raise AssertionError(
+            f"an operation does not work again after healing: {name} at {node}: {error!r}"
+        ) from None

@@ -50,11 +50,15 @@ def draw_case(random: Random) -> Case:
     open. The last lets requests fail in a situation that no other part of an example has.
     """
     first = random.choice(first_pass(random.choice([*PROGRAMS])))
-    change = random.choice(first_pass(random.choice(CHANGES)))
+    change = random.choice([*filter(_deposes, first_pass(random.choice(CHANGES)))])
     later = change._replace(victim=0, instant=random.choice(LATER_INSTANTS))
     hard = random.choice([*filter(_is_hard, first_pass("late addition"))])
     rare = random.choice([*filter(_outlasts_requests, first_pass(random.choice(RARE)))])
     return random.choice([first, later, hard, rare])._replace(seed=random.randrange(1000))
+
+
+def _deposes(case: Case) -> bool:
+    return case.fault not in ("", "cancel", "reset_links")
 
 
 def _outlasts_requests(case: Case) -> bool:
