@@ -81,3 +81,24 @@ def test_a_lost_message_explains_the_timeout_of_its_write():
         return nullcontext()
 
     assert ask_a_follower(WRITE, disturb).startswith("UNKNOWN")
+
+
+def test_a_message_that_the_router_drops_counts_as_lost():
+    """After a connection is reset, the router drops messages until their sender is admitted."""
+    dropped = []
+
+    def disturb(operator, _):
+        leader = operator.by_role()[0].process
+
+        def drop_first(deliver, peer, message):
+            if not isinstance(message, Forward) or dropped:
+                return deliver(peer, message)
+            dropped.append(message)
+            with pytest.MonkeyPatch.context() as patch:
+                patch.delitem(leader.admission.sources, peer)
+                return deliver(peer, message)
+
+        tap(leader.peers, "deliver", drop_first)
+        return nullcontext()
+
+    assert ask_a_follower(WRITE, disturb).startswith("UNKNOWN")
