@@ -29,6 +29,7 @@ def test_a_random_rule_agrees_with_python_or_is_refused(seeds: range) -> None:
         "all(any(read.asked_by is None for read in q) for server in s)",
         "log + (Entry(term=a == b, payload=c),)",
         "log + (Entry(term=x, payload=c),)",
+        "tuple(Entry(term=t, payload=k.payload) for k in log)",
     ],
 )
 def test_a_rule_that_the_fuzzer_has_found_is_refused(expression: str) -> None:
