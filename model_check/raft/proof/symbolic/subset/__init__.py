@@ -33,7 +33,7 @@ Reading order:
 2. ``operands``: how values are classified, and the error for the others
 3. ``iteration``: generators, and collections of which the executor sees only a representative
 4. ``operators``: comparisons, arithmetic, sets, subscripts and classes
-5. ``functions``: the built-in functions
+5. ``functions``: the built-in functions, and ``substitution`` for the items of ``tuple``
 6. ``tables``: tables of servers, and their methods
 7. ``attributes``: the fields of records, and the names of modules
 8. ``names``: what the global names of a rule may denote
