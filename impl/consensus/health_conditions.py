@@ -65,8 +65,8 @@ KINDS = {
         ready="no",
     ),
     "foreign-cluster": Kind(
-        "A node with another cluster ID, or of a version without IDs, has connected or answers at"
-        " a member's address. It is rejected.",
+        "A node with another cluster ID, or of a release that is too old, has connected or answers "
+        "at a member's address. It is rejected.",
         ready="yes",
     ),
     "unreachable": Kind(

@@ -27,7 +27,7 @@ from math import inf
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.health_conditions import Problem
-from impl.consensus.transport.wire import NodeMessage, TimeRequest, TimeResponse, TimeUnsupported
+from impl.consensus.transport.wire import NodeMessage, TimeRequest, TimeResponse
 from spec.quorum import is_quorum, members
 from spec.state import Configuration, ServerId
 
@@ -81,9 +81,8 @@ class ClusterClock:
         self._slewed_at = clock.now()
         self._last_wall_offset = self._wall_offset()
         self._give_up_at: float | None = None
-        self._walls: dict[ServerId, float | None] = {}
-        """The wall clock of each peer that has responded; ``None`` for an old version."""
-        self._old_versions: set[ServerId] = set()
+        self._walls: dict[ServerId, float] = {}
+        """The wall clock of each peer that has responded."""
         self._checked_at = self._began_at = self._retry_at = -inf
         self._samples: dict[ServerId, tuple[float, float] | None] | None = None
         """During a comparison: the bounds on each responder's offset, if it knows the time."""
@@ -105,7 +104,7 @@ class ClusterClock:
         """
         self._log_ms = max(self._log_ms, time_ms)
         lead_ms = self._log_ms - self.exact_ms()
-        if lead_ms > (TOLERATED_MS if self.is_known and not self._old_versions else 0):
+        if lead_ms > (TOLERATED_MS if self.is_known else 0):
             self._offset += lead_ms
 
     # --- Wall clocks --------------------------------------------------------------------------
@@ -118,7 +117,7 @@ class ClusterClock:
 
         It is the lower one because a key that lives too long is the smaller harm.
         """
-        walls = sorted([self._wall_offset(), *(w for w in self._walls.values() if w is not None)])
+        walls = sorted([self._wall_offset(), *self._walls.values()])
         return walls[(len(walls) - 1) // 2]
 
     def median_wall_ms(self, configuration: Configuration) -> int:
@@ -127,8 +126,7 @@ class ClusterClock:
         If no quorum has reported its clock, the result is at least the cluster time.
         """
         walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
-        known = {i for i, wall in self._walls.items() if wall is not None}
-        knows_most = is_quorum(configuration, {self.me, *known})
+        knows_most = is_quorum(configuration, {self.me, *self._walls})
         return walls_ms if knows_most else max(walls_ms, self.now_ms() - self.skew_ms())
 
     @property
@@ -143,7 +141,7 @@ class ClusterClock:
         if not self.is_known:
             return 0
         walls, own = {**self._walls, self.me: self._wall_offset()}, self._unix_offset
-        errors = {i: round(own - wall) for i, wall in walls.items() if wall is not None}
+        errors = {i: round(own - wall) for i, wall in walls.items()}
         for sign in (1, -1):
             voters = {i for i, error in errors.items() if sign * error > TOLERATED_MS}
             if voters and is_quorum(self._configuration, voters):
@@ -220,7 +218,7 @@ class ClusterClock:
             self._samples, self._began_at, self._retry_at = {}, now, now
         if now >= self._retry_at:
             self._retry_at, self._unreachable = now + RETRY_S, set()
-            responded = {self.me, *self._samples, *self._old_versions}
+            responded = {self.me, *self._samples}
             missing = [i for i in members(self._configuration) if i not in responded]
             self._unreachable = {i for i in missing if not self.ask(i)}
         self._conclude()
@@ -236,7 +234,7 @@ class ClusterClock:
             agreeing = {i for i, (a, b) in bounds.items() if a - AGREED_MS <= own <= b + AGREED_MS}
             if is_quorum(configuration, agreeing):  # the missing ones cannot move the median
                 self._checked_at = now
-        responded = {self.me, *self._samples, *self._old_versions}
+        responded = {self.me, *self._samples}
         is_complete = (responded | self._unreachable).issuperset(members(configuration))
         is_enough = is_quorum(configuration, responded) or self._leader in self._samples
         if is_enough and (is_complete or now >= self._began_at + ROUND_S / 2):
@@ -254,9 +252,8 @@ class ClusterClock:
         return self._send(peer, TimeRequest(sent_us=int(1e6 * self._clock.now())))
 
     def connected(self, peer: ServerId) -> None:
-        """Forget a peer that has reconnected: it may have another version or another clock."""
+        """Forget a peer that has reconnected: it may have another clock."""
         self._walls.pop(peer, None)
-        self._old_versions.discard(peer)
 
     def answer(self, to: ServerId, request: TimeRequest) -> None:
         """Respond to a time request."""
@@ -268,20 +265,15 @@ class ClusterClock:
         )
         self._send(to, response)
 
-    def on_answer(self, source: ServerId, answer: TimeResponse | TimeUnsupported) -> None:
+    def on_answer(self, source: ServerId, answer: TimeResponse) -> None:
         """Handle the response to a time request."""
         asked_ms, now_ms = answer.sent_us / 1000, 1000 * self._clock.now()
         if self._samples is None or not 1000 * self._began_at - 0.01 <= asked_ms <= now_ms + 0.01:
             return  # it belongs to an earlier comparison or process
-        self._samples[source] = self._walls[source] = None
-        if isinstance(answer, TimeResponse):
-            self._walls[source] = answer.wall_ms - (asked_ms + now_ms) / 2
-            if answer.is_known:  # it read its clock between the request and now, to a millisecond
-                time_ms = answer.cluster_ms
-                self._samples[source] = time_ms - 1 - now_ms, time_ms + 1 - asked_ms
-        elif answer.is_in_log or self.is_known:  # otherwise ask again: it may lead later
-            self.is_known = True
-            self._old_versions.add(source)
+        self._samples[source] = None
+        self._walls[source] = answer.wall_ms - (asked_ms + now_ms) / 2
+        if answer.is_known:  # it read its clock between the request and now, to a millisecond
+            self._samples[source] = answer.cluster_ms - 1 - now_ms, answer.cluster_ms + 1 - asked_ms
         self._conclude()
 
     # --- Reporting ----------------------------------------------------------------------------
@@ -303,8 +295,7 @@ class ClusterClock:
                 "if the machines were suspended, keys expire that much later; to correct it, "
                 "stop all nodes and start them again"
                 if majority > 0
-                else "a store sets it back once all members are up and upgraded; otherwise save a "
-                "snapshot and restore it"
+                else "a store sets it back by itself; otherwise save a snapshot and restore it"
             )
             text = (
                 f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: the "

@@ -11,12 +11,13 @@ from impl.consensus.config.tls import Validity
 from impl.consensus.health.identity_checks import check_identity, takeover_advice
 from impl.consensus.health.monitored import Monitored
 from impl.consensus.health_conditions import Problem
-from impl.consensus.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
+from impl.consensus.membership.exclusions import DIVERGED, FOREIGN, LOST, REPLACED
 from impl.consensus.membership.reachability import (
     describe_reachability,
     reaches_quorum,
     unreachable,
 )
+from impl.consensus.transport.handshake import OUTDATED
 from impl.consensus.transport.links import ONE_WAY
 from spec.quorum import members
 from spec.recovery.identity import numbers_in

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 
 from impl.consensus.health.monitored import Monitored
 from impl.consensus.health_conditions import Problem
-from impl.consensus.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
+from impl.consensus.membership.exclusions import DIVERGED, FOREIGN, LOST, REPLACED
 from impl.consensus.membership.invitation import show_cluster
-from impl.consensus.membership.legacy_handshake import evidence_in, introduction_in
+from impl.consensus.transport.handshake import OUTDATED
 from spec.recovery.divergence import is_superseded
 from spec.recovery.fencing import Cause, Fence, yields_to
 from spec.recovery.identity import is_foreign, knows_a_cluster
@@ -61,7 +61,7 @@ def _loss_of_peer(member: Monitored, peer: ServerId, reason: str) -> str:
             f"n{peer} {DIVERGED}, and is ignored: one of the two holds acknowledged writes that "
             "the cluster has lost; see the status of both"
         )
-    if introduction_in(peer, offer).identity.server_id is None:
+    if offer.introduction.identity.server_id is None:
         return f"n{peer} has lost its data, and can rejoin when all members run this version"
     remedy = f"{KEEP}; see its status"
     if member.admission.serves_without(peer):
@@ -121,7 +121,7 @@ def _why_contradicted(member: Monitored) -> str:
     for peer, offer in sorted(member.peers.offers().items()):
         if admission.exclusions.get(peer) != DIVERGED or member.node.leader_id is not None:
             continue
-        is_older = is_superseded(admission.evidence.history, evidence_in(peer, offer).history)
+        is_older = is_superseded(admission.evidence.history, offer.evidence.history)
         if is_older or offer.serves_without or peer in admission.overwriting:
             text = (
                 f"n{peer} leads without acknowledged writes that {member.settings.data_dir} has, "
@@ -141,7 +141,7 @@ def _why_split(member: Monitored) -> str:
         offer = member.peers.latest_offer(peer)
         if offer is None or not offer.has_quorum or reason not in (DIVERGED, REPLACED):
             continue
-        if admission.has_quorum() and yields_to(admission.evidence, evidence_in(peer, offer)):
+        if admission.has_quorum() and yields_to(admission.evidence, offer.evidence):
             return (
                 f"this node and n{peer} each have a quorum, with different logs: one side runs on "
                 "copies; stop that side, and save its writes with "
@@ -158,7 +158,7 @@ def _why_empty(member: Monitored) -> str:
     if peer is None or member.node.removed_by is not None:
         return ""
     needs = "a quorum of the others" if own.identity.cluster else "this version on all members"
-    counted = introduction_in(peer, member.peers.offers()[peer]).members
+    counted = member.peers.offers()[peer].introduction.members
     if own.has_entries and member.settings.member not in counted:
         return ""  # a learner has no vote to regain
     if counted == {peer, member.settings.member}:
@@ -216,14 +216,13 @@ def _rejected_peers(member: Monitored) -> Iterator[Problem]:
     admission, peers = member.admission, member.peers
     connections = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
     connections += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
-    own, texts = show_cluster(admission.identity.cluster) or "without an ID", {}
+    own = show_cluster(admission.identity.cluster) or "without an ID"
+    texts = {m: f"n{m} is refused, since it {OUTDATED}" for m in peers.outdated()}
     for peer, offer, address in connections:
         if offer is None:
             continue
-        theirs = introduction_in(peer, offer)
-        if admission.identity.cluster is not None and offer.introduction is None:
-            texts[peer] = f"n{peer} at {address} {OUTDATED}, and is refused: upgrade it"
-        elif is_foreign(admission.introduction, theirs):
+        theirs = offer.introduction
+        if is_foreign(admission.introduction, theirs):
             other = show_cluster(theirs.identity.cluster) or "without an ID"
             texts[peer] = (
                 f"n{peer} at {address} {FOREIGN} ({other}, not {own}), and is refused: check its "

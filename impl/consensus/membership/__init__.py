@@ -4,8 +4,8 @@ Begin with ``admission``, which decides whose messages count; ``exclusions`` has
 ``routing`` passes the messages. ``identity_keeper`` and ``evidence_keeper`` maintain a directory's
 identity and its evidence about lost data, which ``identity_files`` stores. ``invitation`` says
 which cluster an empty node may join. ``reconciler`` makes every change of the members.
-``legacy_handshake`` translates the handshake of earlier releases. ``address_book`` is the
-replicated list of the members' addresses, and ``contacts`` decides to which a node connects.
+``address_book`` is the replicated list of the members' addresses, and ``contacts`` decides to which
+a node connects.
 
 Operators add and remove members with ``change_commands``; ``recovery_commands`` need no quorum.
 Both ask ``reachability`` which members are up.

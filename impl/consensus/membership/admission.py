@@ -15,13 +15,6 @@ from impl.consensus.membership.exclusions import DIVERGED, LATE, LOST, RETURNED,
 from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.identity_keeper import IdentityKeeper
 from impl.consensus.membership.invitation import Invitation
-from impl.consensus.membership.legacy_handshake import (
-    evidence_in,
-    for_any_release,
-    has_had_data,
-    introduction_in,
-    says_data_was_lost,
-)
 from impl.consensus.node.node import Node
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Checksum, Offer
@@ -33,6 +26,7 @@ from spec.recovery.fencing import (
     Evidence,
     Fence,
     fence_of,
+    has_met_predecessor,
     have_diverged,
     last_entry,
     may_lead,
@@ -96,7 +90,7 @@ class Admission:
         """The member number at which each server is reached."""
         self.sources: dict[ServerId, ServerId] = {}
         """The server whose messages arrive from each member number."""
-        self._checked: dict[ServerId, Evidence | None] = {}
+        self._checked: dict[ServerId, Evidence] = {}
         """The evidence of each peer that was last checked."""
         self._ticked_with: object = None
         """The inputs of the last ``reevaluate``, if ``tick`` has called it."""
@@ -145,7 +139,9 @@ class Admission:
     def predecessor_witness(self) -> ServerId | None:
         """Return a connected peer that has seen an earlier directory of this member, if any."""
         for member, offer in sorted(self._peers.offers().items()):
-            if says_data_was_lost(self.identity, offer) and not self.is_foreign(member, offer):
+            if has_met_predecessor(self.identity, offer.evidence) and not self.is_foreign(
+                member, offer
+            ):
                 return member
         return None
 
@@ -205,15 +201,14 @@ class Admission:
         """Return the handshake for a peer: this node's identity, data-loss evidence and so on."""
         own, node = self.introduction, self._node
         return Offer(
+            newest=self._peers.newest,
             introduction=own,
-            evidence=for_any_release(self.evidence),
+            evidence=self.evidence,
             checksums=self.checksums,
             serves_without=self.serves_without(peer),
             has_quorum=peer in self.exclusions and self.has_quorum(),
             is_adding=self.is_adding(peer) and peer not in own.members,
             last_entry=None if node.leader_id else last_entry(node.server),
-            is_empty=not own.has_entries and own.identity.server_id is None,
-            had_data=has_had_data(self.evidence, peer),
         )
 
     def on_offer(self, peer: ServerId) -> None:
@@ -224,7 +219,7 @@ class Admission:
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether a peer is in another cluster, or in one that this node may not join."""
-        own, theirs = self.introduction, introduction_in(peer, offer)
+        own, theirs = self.introduction, offer.introduction
         if own.has_entries or exchanges_messages(own, theirs):
             return is_foreign(own, theirs)
         return not self.invitation.covers(own, peer, offer)
@@ -282,7 +277,7 @@ class Admission:
         if offer is None or not (is_settled and is_admitted):
             return False
         for each in self._peers.incoming_offer(member), self._peers.links[member].answer:
-            if each is None or each.process != offer.process:
+            if each is None or each.run != offer.run:
                 return False
         if offer.introduction != self.introductions.get(member):
             return False
@@ -296,7 +291,7 @@ class Admission:
         """Decide this node's identity, its fence and its routes from the offers of all peers."""
         offers, self._ticked_with = self._peers.offers(), None
         before = self._node.fence, self.routes
-        self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
+        self.introductions = {m: offer.introduction for m, offer in offers.items()}
         self.evidence_keeper.note_history()
         self.adding -= {
             m for m in self.sources if m in offers and self.introductions[m].has_entries
@@ -320,14 +315,14 @@ class Admission:
             member: self.introductions[member]
             for member, offer in offers.items()
             if self.invitation.covers(self.introduction, member, offer)
-            and not have_diverged(self.evidence, evidence_in(member, offer))
+            and not have_diverged(self.evidence, offer.evidence)
         }
 
     def _choose_identity(self) -> None:
         self.identity_keeper.choose(
             list(self.invited.values()),
             [peer for member, peer in self.introductions.items() if member not in self.invited],
-            has_waited=self.has_waited,
+            has_waited=self.has_waited and not self._peers.outdated(),  # it may have a cluster
             had_data=not self.introduction.has_entries and self.predecessor_witness() is not None,
         )
 
@@ -348,8 +343,7 @@ class Admission:
         self.exclusions = {member: reason for member, reason in exclusions.items() if reason}
         self.routes, self.sources = {}, {}
         for member, link in self._peers.links.items():
-            # Version 3 answers no offer. Only a cluster without an ID sends to it all the same.
-            if link.is_open and (to := self._server_in(member, link.answer or Offer())):
+            if link.answer and (to := self._server_in(member, link.answer)):
                 self.routes[to] = member
             offer = self._peers.incoming_offer(member)
             if offer is not None and (source := self._server_in(member, offer)):
@@ -361,7 +355,7 @@ class Admission:
 
     def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
         """Return the Raft server ID in a peer's handshake; ``None`` if it is not admitted."""
-        peer = introduction_in(member, offer)
+        peer = offer.introduction
         if self._node.fence is not None or not exchanges_messages(self.introduction, peer):
             return None
         return None if self._why_excluded(member, offer) else peer.identity.server_id

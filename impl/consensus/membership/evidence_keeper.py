@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from impl.consensus.membership.identity_files import IdentityStore
-from impl.consensus.membership.legacy_handshake import copy_in, evidence_in, introduction_in
 from impl.consensus.node.node import Node
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
@@ -81,15 +80,12 @@ class EvidenceKeeper:
         """Check this node against its peers' evidence, and record what they have acknowledged."""
         self.note_history()
         server, evidence = self._node.server, self.evidence
-        for member, offer in offers.items():
-            peer, theirs = introduction_in(member, offer), evidence_in(member, offer)
+        for offer in offers.values():
+            peer, theirs = offer.introduction, offer.evidence
             if exchanges_messages(own, peer) and peer.identity.server_id is not None:
                 evidence = check_evidence(evidence, server, theirs)
                 if peer.has_entries or own.identity.cluster is not None:
                     evidence = with_witnessed(evidence, server, peer.identity.server_id, theirs)
-        if evidence.rollbacks > self.evidence.rollbacks and evidence.newest == START:
-            # The command ran on release 0.5, which chooses no copy.
-            evidence = replace(evidence, newest=self._newest_copy(own))
         self.evidence = evidence
 
     def save(self) -> None:
@@ -127,10 +123,14 @@ class EvidenceKeeper:
 
     def _newest_copy(self, own: Introduction) -> Position:
         copies = [
-            copy_in(member, offer)
-            for member, offer in self._peers.offers().items()
-            if (peer := introduction_in(member, offer)).is_member and exchanges_messages(own, peer)
+            Copy(evidence=offer.evidence, last_entry=offer.last_entry or _committed(offer))
+            for offer in self._peers.offers().values()
+            if offer.introduction.is_member and exchanges_messages(own, offer.introduction)
         ]
         if own.is_member:
             copies.append(Copy(evidence=self.evidence, last_entry=last_entry(self._node.server)))
         return newest_copy(copies)
+
+
+def _committed(offer: Offer) -> Position:
+    return max(offer.evidence.history, default=START)

@@ -8,7 +8,6 @@ from hashlib import sha256
 
 from impl.consensus.config.address import ConfigError
 from impl.consensus.config.settings import Settings
-from impl.consensus.membership.legacy_handshake import introduction_in, is_adding
 from impl.consensus.spelling import Option, Spelling
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
@@ -44,7 +43,7 @@ class Invitation:
 
     def covers(self, own: Introduction, peer: ServerId, offer: Offer) -> bool:
         """Return whether the node may join the cluster of the peer that sent a handshake."""
-        settings, theirs = self.settings, introduction_in(peer, offer)
+        settings, theirs = self.settings, offer.introduction
         if settings.cluster_id is not None:
             return show_cluster(theirs.identity.cluster) == settings.cluster_id
         reached_at = self.peers.reached_at(peer, offer)
@@ -52,7 +51,7 @@ class Invitation:
         contact = Contact(
             is_at_listed_address=is_reached and reached_at == self.peers.given.get(peer),
             is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(peer),
-            is_adding=is_adding(settings.member, peer, offer),
+            is_adding=offer.is_adding,
         )
         return is_invitation(own, theirs, contact, waits_to_be_added=self._waits_to_be_added)
 

@@ -75,7 +75,7 @@ def _missing_founders(member: Administered, asked_at: float) -> str:
             failure = member.peers.failures().get(number, "has not answered")
             return f"n{number} {failure}: start all initial members"
         if invited[number].members != listed:
-            return f"n{number} has different {option}, or runs an earlier version"
+            return f"n{number} has different {option}"
     return ""
 
 
@@ -124,8 +124,6 @@ async def accept_rollback(member: Administered) -> dict[str, Any]:
     for number in sorted(counted - {member.settings.member}):
         if number not in offers or admission.exclusions.get(number) == FOREIGN:
             raise _refused(f"n{number} may have newer data, but is not connected: start it")
-        if offers[number].serves_without is None:
-            raise _refused(f"n{number} runs an earlier version: upgrade it")
     log.warning("accepting a rollback, by command: writes that no member has are lost")
     admission.evidence_keeper.accept_rollback(admission.introduction)
     admission.tick()

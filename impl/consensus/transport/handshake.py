@@ -3,14 +3,12 @@
 1. The member that connects sends ``Hello``, and the other one answers with its own. Both have
    version 3, which every version of the program accepts.
 2. The member that connects sends an ``Offer``, which names the newest messages that it understands.
-   Version 3 ignores it. Later versions answer with their own. Both use the older of the two. The
-   offer also says which server of which cluster the sender is
-   (``impl.consensus.membership.admission``).
+   The other one answers with its own, and both use the older of the two versions. The offer also
+   says which server of which cluster the sender is (``impl.consensus.membership.admission``).
 3. It sends the offer again when that has changed, and now and then.
 
-Members of different versions can therefore work together. A newer message is sent only on
-connections whose two ends understand it (``Link.version``). Until that is known, and so for the
-first offer, a member uses the forms of ``impl.consensus.transport.legacy``.
+A member that begins otherwise, or whose offer is too old, is *outdated*. It is reported, and all
+that it sends is ignored. Its connections stay open, or it would open them again at once.
 """
 
 from __future__ import annotations
@@ -19,6 +17,8 @@ from collections.abc import Callable
 from enum import StrEnum
 
 from impl.consensus.transport.wire import Hello
+
+OUTDATED = "runs release 0.8 or earlier: upgrade it, with all other members"
 
 
 class RejectReason(StrEnum):

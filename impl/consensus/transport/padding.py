@@ -1,7 +1,6 @@
 """Padding: bytes without a meaning, whose receipts tell how fast a link is.
 
-Release 0.9 returns receipts, but closes a connection on an unknown message. So padding travels as
-the response to a request that is never made, which it ignores.
+It travels as the response to a request that is never made.
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ from impl.consensus.transport.wire import PEER, ForwardFailed, LinkMessage
 
 MAX_PADDING_BYTES = 4 << 20
 _NO_REQUEST = 1
-"""Request 0 would be read as an offer; see ``legacy``."""
 
 
 def padding_frame(size: int) -> bytes:

@@ -10,12 +10,10 @@ from typing import Any
 
 from msgspec import msgpack
 
-from impl.consensus.transport.legacy import TIME_BIT
 from impl.consensus.transport.wire import (
     HANDSHAKE,
     LENGTH,
     PEER,
-    ForwardDone,
     ForwardFailed,
     Hello,
     Offer,
@@ -24,8 +22,7 @@ from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.virtual_time_loop import Machine
 from spec.messages import StaleTerm
-from spec.recovery.identity import Identity, Introduction
-from spec.state import Index, ServerId, Term
+from spec.state import ServerId, Term
 
 PATIENCE_S = 0.1
 CONNECTIONS = 16
@@ -81,8 +78,7 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         return LENGTH.pack(len(body)) + body
 
     greeting, unknown = HANDSHAKE.frame(hello), ServerId(99)
-    bad_offer = ForwardFailed(request_id=0, unknown=False, reason="speaks 6 {")
-    stranger = Introduction(identity=Identity(incarnation=unknown), has_entries=False)
+    bad_offer = ForwardFailed(request_id=0, unknown=False, reason="speaks 8 {")
     return [
         b"GET / HTTP/1.1\r\n\r\n",
         b"\x16\x03\x01\x02\x00",  # TLS
@@ -97,7 +93,5 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         greeting + framed(msgpack.encode(["RequestVote", []])),
         greeting + PEER.frame(bad_offer),
         greeting + PEER.frame(replace(bad_offer, reason="speaks 4")),  # release 0.2
-        greeting + PEER.frame(ForwardDone(request_id=TIME_BIT, index=Index(0), results=())),  # 0.1
-        greeting + PEER.frame(replace(bad_offer, request_id=TIME_BIT)),
-        greeting + PEER.frame(Offer(introduction=stranger)),
+        greeting + PEER.frame(Offer.blank(unknown)),
     ]

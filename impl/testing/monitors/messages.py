@@ -55,7 +55,7 @@ class MessageMonitor:
     def _check_history_is_known(self, node: Node, source: ServerId, sent: InstallSnapshot) -> None:
         """Check that a node can compare its log with the entries that a snapshot replaces."""
         offer = node.process.peers.incoming_offer(source)
-        if offer is None or offer.evidence is None:
+        if offer is None:
             return
         known = max((index for index, _ in offer.evidence.history), default=0)
         if known < sent.snapshot.last_included_index:

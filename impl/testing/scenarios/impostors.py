@@ -72,7 +72,7 @@ def _drop(impostor: Node, _send: Callable[..., bool], to: ServerId, _message: Pe
     """Drop a message, which is an error if its receiver has shown that the sender lacks entries."""
     process = impostor.process
     offer = process.peers.latest_offer(to)
-    for mark in offer.evidence.witnessed if offer and offer.evidence else ():
+    for mark in offer.evidence.witnessed if offer else ():
         is_own = mark.incarnation == process.admission.identity.incarnation
         if is_own and mark.committed[0] > last_index(impostor.raft.server.log):
             impostor.machine.loop.errors.append(f"a stale copy is not fenced: {impostor}")
