@@ -4,8 +4,7 @@
 ``lock-queue:NAME``     ``HOLDER:LIMIT`` for each holder and waiter, in the order of their arrival
 ``lock-waiter:HOLDER``  exists while a waiter keeps its place
 
-A waiter watches the one before it, so a release wakes only the first. Clients of earlier releases
-know only the slots: they jump the queue, but never share a slot.
+A waiter watches the one before it, so a release wakes only the first.
 """
 
 from __future__ import annotations

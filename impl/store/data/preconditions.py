@@ -24,14 +24,12 @@ from collections.abc import Sequence
 import msgspec
 
 from impl.machine import CONDITIONAL, Failure
-from impl.store.data.batch_header import HEADER, PREPARED_SINCE, failing, postpone_batches
+from impl.store.data.batch_header import HEADER, failing
 from impl.store.data.database import MAX_VALUE_BYTES
 from impl.store.data.dry_run import DryRun, Store
 from impl.store.data.operations import FIRST, OPERATIONS, Stores, names_in
 from impl.store.data.revisions import ALL, Timeline
 
-CHECKED_SINCE = 4
-"""The first version whose leaders check preconditions; older ones get the bare command."""
 CLOCK_AHEAD = "the cluster's clock is ahead: give a duration, or wait until it is set back"
 
 Missing = tuple[int, bytes, int]
@@ -119,10 +117,10 @@ def _parsed(command: bytes, version: int, member: int) -> _Conditional:
 
 
 def for_leader(store: Store, commands: Sequence[bytes], version: int, leader: int) -> list[bytes]:
-    """Return the commands to forward, with the preconditions that the leader's version supports."""
+    """Return the commands to forward to the leader, with this node's limits."""
     is_near_quota = sum(map(len, commands)) > store.room
     forwarded = []
-    for command in commands if version >= PREPARED_SINCE else postpone_batches(commands):
+    for command in commands:
         if command.startswith(HEADER):
             forwarded.append(command)
             continue
@@ -130,7 +128,6 @@ def for_leader(store: Store, commands: Sequence[bytes], version: int, leader: in
         if is_near_quota or given.longest:
             given.quota = store.quota
         is_bare = not (given.missing or given.longest or given.quota or given.since > FIRST)
-        is_bare |= version < CHECKED_SINCE
         forwarded.append(given.command if is_bare else CONDITIONAL + _encode(given))
     return forwarded
 

@@ -15,7 +15,7 @@ from impl.store.data.database import KEY_BYTES, MAX_RESULT_BYTES, TOO_LONG, TOO_
 from impl.store.data.dry_run import LimitExceeded, Meter, too_long
 from impl.store.data.operations import keys_read
 from impl.store.data.preconditions import CLOCK_AHEAD, has_unix_time
-from impl.store.data.store import DATABASES, KeyValueStore
+from impl.store.data.store import KeyValueStore
 from impl.store.redis.command_actions import pack
 from impl.store.redis.commands.command_info import find
 from impl.store.redis.commands.data import COMMANDS, Operation, Refused, within
@@ -44,8 +44,6 @@ class Effects:
     """The operations that have changed something, their results, and their names."""
     read_keys: set[bytes] = field(default_factory=set)
     """The keys of the read-only commands that it called."""
-    revisions: dict[tuple[int, bytes], int | None] = field(default_factory=dict)
-    """The keys that it named, each with the revision that it found; ``None`` after a flush."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +69,7 @@ class Calls(Meter):
         self._session: Session | None = None
         self._keys: Sequence[bytes] | None = None
         """The keys of the last command; ``None`` if it has affected all."""
-        self._flushed: set[int] = set()
+        self._named: set[tuple[int, bytes]] = set()
         self._lengths: dict[tuple[int, bytes | None], int] = {}
         """The length of each value that the script has changed."""
         self._held_bytes = self._changed_bytes = self._result_bytes = 0
@@ -135,7 +133,7 @@ class Calls(Meter):
             return Failure("ERR", "Write commands are not allowed from read-only scripts.")
         operation = command.operation(args)
         self._keys = command.keys_in(args)
-        self._note_revisions(self._keys)
+        self._hold_names(self._keys)
         if command.writes:
             result = self._write(operation, max(map(len, args)))
         else:
@@ -147,12 +145,10 @@ class Calls(Meter):
             raise LimitExceeded(result)  # KEYS fails only if there are too many
         return result
 
-    def _note_revisions(self, keys: Sequence[bytes]) -> None:
-        number, revisions = self._database, self._effects.revisions
+    def _hold_names(self, keys: Sequence[bytes]) -> None:
         for key in keys:
-            if (number, key) not in revisions:
-                revision = self._copy.database(number).revision(key)
-                revisions[number, key] = None if number in self._flushed else revision
+            if (self._database, key) not in self._named:
+                self._named.add((self._database, key))
                 self._hold(KEY_BYTES + len(key))
 
     def _write(self, operation: Operation, longest: int) -> Result:
@@ -165,7 +161,6 @@ class Calls(Meter):
         result = self._copy.execute(self._database, operation)
         if not self._keys:  # a flush, which also invalidates the caches of an empty database
             self._keys = None
-            self._flushed.update([self._database] if operation[0] == "flush" else range(DATABASES))
         elif self._copy.timeline.number == events:
             return result
         effects, change = self._effects, pack(within(self._database, operation))
