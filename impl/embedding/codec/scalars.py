@@ -117,8 +117,7 @@ class Moment(Scalar):
             return value  # msgspec writes it exactly
         if is_foreign := _words_of(value.tzinfo) is None:
             packing.converted |= {type(value.tzinfo)}
-        keeps_only_offset = is_foreign or packing.for_checksum or "0.4" in packing.readers
-        if keeps_only_offset:
+        if is_foreign or packing.for_checksum:
             offset = value.utcoffset()
             value = value.replace(tzinfo=None if offset is None else timezone(offset), fold=0)
             if not offset:  # it has become naive, or UTC
@@ -130,7 +129,6 @@ class Moment(Scalar):
         is_unnamed_offset = words[1:] == [""]
         if is_unnamed_offset and not value.fold and not value.utcoffset() % MINUTE:
             return value.isoformat()  # RFC 3339 has neither folds nor seconds in an offset
-        packing.exclude("0.4")
         return "|".join([value.replace(tzinfo=None).isoformat(), str(value.fold), *words])
 
     def unpack(self, plain: Any) -> Any:
@@ -220,13 +218,8 @@ class Enumeration(Codec):
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
             value = self.convert(value, packing)
-        if self._is_by_name:  # format 1 has only enums of strings, or of integers
-            packing.exclude("0.4")
-        if (plain := self._plain(value)) not in self.members:
-            if self._undeclared(plain) != value:
-                raise Refused(f"{value!r} is not declared in {self.name}; add it")
-            if self.kind != "flag":
-                packing.exclude("0.5")
+        if (plain := self._plain(value)) not in self.members and self._undeclared(plain) != value:
+            raise Refused(f"{value!r} is not declared in {self.name}; add it")
         return self._scalar.pack(plain, packing, levels)
 
     def cast(self, value: Any) -> Any:

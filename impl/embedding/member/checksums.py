@@ -2,9 +2,9 @@
 
 After commands were applied, the leader appends a *check* to the log. Every member that applies it
 computes checksums of its state and of its results since the previous check, and sends them to its
-peers in its offer. So the comparison changes nothing that is replicated, and peers of earlier
-releases ignore it. A member that knows of a difference, and of no majority for its own copy, is in
-*dispute*: it answers nothing until further members decide.
+peers in its offer. So the comparison changes nothing that is replicated. A member that knows of a
+difference, and of no majority for its own copy, is in *dispute*: it answers nothing until further
+members decide.
 
 The last checksum on which a majority agreed is kept in a file. A restart that replays the log to
 another state, as after the code of a command was changed, is detected even by a single member.

@@ -3,8 +3,8 @@
 An entry is applied in the context of whichever task has woken the node, which must not decide its
 outcome. So each entry gets a new copy of the context in which the member was created.
 
-Releases before 0.6 used the context of the member's own thread. That applies until a member has
-announced its settings, and is what members announce while one of them runs such a release.
+Releases before 0.6 used the context of the member's own thread. That applies to their entries:
+until a member has announced its settings.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ ROUNDINGS = "05UP", "CEILING", "DOWN", "FLOOR", "HALF_DOWN", "HALF_EVEN", "HALF_
 SIGNALS = sorted(decimal.DefaultContext.traps, key=lambda signal: signal.__name__)
 
 Settings = list[int]
-"""The recursion limit, which only release 0.6 reads, and the ``decimal`` context of a process."""
+"""The recursion limit, which nothing reads, and the ``decimal`` context of a process."""
 
 
 class Environment:
@@ -30,13 +30,13 @@ class Environment:
 
     def enter_thread(self) -> None:
         """Note the context of the member's own thread, before any entry is applied."""
-        self._thread_variables, self.thread_settings = copy_context(), _settings()
+        self._thread_variables, self._thread_settings = copy_context(), _settings()
         self.adopt([])
 
     def adopt(self, announced: Sequence[Settings]) -> None:
         """Use the last settings that were announced."""
         self._variables = self._creator_variables if announced else self._thread_variables
-        self._decimals = _context_of(*(announced[-1] if announced else self.thread_settings)[1:])
+        self._decimals = _context_of(*(announced[-1] if announced else self._thread_settings)[1:])
 
     def new_context(self) -> Context:
         context = self._variables.copy()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Set
+from collections.abc import Generator
 from typing import Any
 
 import msgspec
@@ -10,7 +10,7 @@ from msgspec.msgpack import Decoder, encode
 
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
-from impl.embedding.codec.base import Packing, Release, Unreadable, parse
+from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.member.base_state_machine import SLICE_BYTES
@@ -29,8 +29,6 @@ class Head(msgspec.Struct):
     coordination: Coordination
     changed: list[str] = []
     """The fields that do not have their default, so that another version must not drop them."""
-    nested: list[str] = []
-    """Required by readers of format 1."""
     replies: dict[int, BySerial] = {}
     types: str = ""
     """The ``Schema.types`` of the writer."""
@@ -41,18 +39,15 @@ split = Decoder(tuple[Head, Fields]).decode
 """Returns the head of a snapshot, and its fields without decoding them."""
 
 
-def write(
-    schema: Schema, state: object, head: Head, readers: Set[Release]
-) -> Generator[bytes, None, None]:
-    """Yield the chunks of a snapshot. Raises ``TypeError`` if a reader could not restore it."""
+def write(schema: Schema, state: object, head: Head) -> Generator[bytes, None, None]:
+    """Yield the chunks of a snapshot. Raises ``TypeError`` if it could not be restored."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
-    if "0.4" not in readers:
-        head.changed.append(FORMAT_2)
+    head.changed.append(FORMAT_2)
     chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields)))
     for name in schema.fields:
         chunk += encode(name)
-        for piece in schema.pieces(state, name, Packing(readers=readers)):
+        for piece in schema.pieces(state, name, Packing()):
             chunk += piece
             if len(chunk) >= SLICE_BYTES or piece == PAUSE:
                 yield bytes(chunk)

@@ -4,16 +4,17 @@ import errno
 import json
 import sys
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone
 from decimal import ConversionSyntax, Decimal, InvalidOperation
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from uuid import UUID, uuid4
 
+import msgspec
 import pytest
 
-from checked_raft import CommandRaised, TooLarge, Unavailable, command, now
+from checked_raft import CommandRaised, TooLarge, command, now
 from checked_raft.testing import Simulation
 from impl.embedding.classes import versions
 from impl.embedding.codec.base import Packing, Refused
@@ -178,43 +179,19 @@ def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
             cluster.wait(5)
 
 
-# --- Members of format 1 ------------------------------------------------------------------------
+# --- Entries of format 1 ------------------------------------------------------------------------
 
 
 @pytest.fixture
 def format_1(monkeypatch):
-    """Make members announce themselves as release 0.4 does, until ``undo``."""
-    monkeypatch.setattr(
-        versions,
-        "announcement_of",
-        lambda schema, _: {name: command.versions for name, command in schema.commands.items()},
-    )
-    return monkeypatch
+    """Make members log their calls as release 0.4 did."""
 
+    def as_in_0_4(command, call, peers):
+        args = command.arguments_in(*call[1:])
+        return command.name, len(args), msgspec.msgpack.encode(args)
 
-@dataclass
-class Diary:
-    """Format 1 has its types, but not all of their values."""
-
-    entries: list[Any] = field(default_factory=list)
-
-    @command
-    def note(self, entry: Any) -> None:
-        self.entries.append(entry)
-
-
-def test_an_argument_that_format_1_would_change_waits_for_the_upgrade(format_1):
-    local = datetime(2026, 1, 1, tzinfo=timezone(timedelta(hours=1)))
-    with Simulation(Diary) as cluster:
-        cluster.call(Diary.note, local)
-        with pytest.raises(Unavailable, match="would change an argument"):
-            cluster.call(Diary.note, Decimal(1))
-        format_1.undo()
-        deploy(cluster, Diary, 1, 2, 3)
-        cluster.call(Diary.note, local)
-        cluster.call(Diary.note, Decimal(1))
-        entries = cluster.read(lambda diary: diary.entries)
-        assert picture(entries) == picture([local.astimezone(UTC), local, Decimal(1)])
+    monkeypatch.setattr(versions, "is_same_everywhere", lambda *_: False)
+    monkeypatch.setattr(versions, "readable_by_all", as_in_0_4)
 
 
 def test_a_rollback_drops_no_field_from_an_entry_of_format_1(format_1):
@@ -392,14 +369,11 @@ def classes_in(value):
         value = value.rest if type(value) is Link else value[0]
 
 
-@pytest.mark.parametrize("is_upgrading", [False, True])
-def test_values_as_deep_as_the_recursion_limit_are_kept(is_upgrading, format_1):
+def test_values_as_deep_as_the_recursion_limit_are_kept():
     values = [nested(999), nested(1000, Link, lambda: None), [nested(998, lambda rest: {0: rest})]]
-    if not is_upgrading:
-        format_1.undo()
-        values.append([nested(499, lambda rest: (rest,))])
+    values.append([nested(499, lambda rest: (rest,))])
     limit = sys.getrecursionlimit()
-    with Simulation(Cellar, members=2, strict=not is_upgrading) as cluster:
+    with Simulation(Cellar, members=2, strict=True) as cluster:
         results = [cluster.call(Cellar.put, value) for value in values]
         cluster.wait(2)
         assert not status(cluster, 2).problems
