@@ -6,7 +6,7 @@ the texts of reports and diagrams.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -124,10 +124,6 @@ class Model(CoreModel[State, Message, Action, Fact]):
         if self.without_shortcuts() is None:
             return ()
         return [Omission("behaviour", "the runs that the model's shortcuts skip")]
-
-    def sampled_under_symmetry(self) -> Collection[str]:
-        """Return anything: earlier releases called this, but nothing is sampled any more."""
-        return ()
 
     # Names and texts for reports.
 

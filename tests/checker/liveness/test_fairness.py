@@ -22,7 +22,7 @@ from model_check import (
     Property,
     StepGroup,
     check,
-    small,
+    naive,
 )
 from tests.checker.models.counters import Counter
 from tests.checker.models.liveness import Busy, Lock, Worker, every
@@ -229,7 +229,7 @@ def test_search_simulation_and_reference_checker_deliver_initial_messages():
     assert found.trace.length == simulate(model, runs=9, depth=9, seed=1).trace.length == 3
     assert "initially in flight from P0 to P1: 2" in str(found.trace)
     assert "<svg" in found.trace._repr_svg_()
-    assert small.explore(model)[1].name == "p"
+    assert naive.explore(model)[1].name == "p"
 
 
 @pytest.mark.parametrize(

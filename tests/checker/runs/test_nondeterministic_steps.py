@@ -17,8 +17,8 @@ from model_check import (
     Property,
     Reductions,
     check,
+    naive,
     rerun,
-    small,
 )
 from model_check.reporting.trace_step import title_of
 from model_check.runs.stepper import Stepper
@@ -67,7 +67,7 @@ class Listed(Dice):
 def test_all_outcomes_are_explored():
     found, reference = check(Dice(), reductions=UNREDUCED), Reference(Listed())
     assert (found.states, found.transitions) == (len(reference.depths), reference.transitions)
-    assert found.states == len(small.explore(Dice())[0])
+    assert found.states == len(naive.explore(Dice())[0])
     reduced = check(Dice())
     assert (reduced.holds, reduced.refuted) == (True, ())
     assert reduced.states < found.states
