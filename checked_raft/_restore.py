@@ -20,7 +20,7 @@ def restore(
     ``ConfigError`` or ``StorageError``.
     """
     given = {"member": member, "members": members, "data_dir": data_dir, "cluster": cluster}
-    settings = settings_of({**given, "insecure_peers": True}, is_strict=True)
+    settings = settings_of({**given, "insecure_peers": True})
     saved = verify(Path(file))
     create: Callable[..., None] = directories.restore
     if not saved.about.application:

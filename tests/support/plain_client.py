@@ -8,8 +8,8 @@ from random import Random
 
 import hiredis
 
-from impl.client import NOT_DONE
 from impl.client.connection import encode, split_address
+from impl.client.failover import NOT_DONE
 from impl.testing.linearizability.requests import Words
 
 REPLY_S = 5.0

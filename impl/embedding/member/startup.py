@@ -26,13 +26,13 @@ class Candidates:
     Raises ``ConfigError``; see ``settings_of``.
     """
 
-    def __init__(self, given: Mapping[str, object], *, is_strict: bool) -> None:
+    def __init__(self, given: Mapping[str, object]) -> None:
         member = given["member"]  # it may be text, such as "12", which is one number
         numbers = member if isinstance(member, Sequence) and type(member) is not str else [member]
         if not numbers:
             raise ConfigError("member is empty: give a number, or a list of numbers")
         self._is_list = numbers is member
-        self.settings = [settings_of({**given, "member": n}, is_strict=is_strict) for n in numbers]
+        self.settings = [settings_of({**given, "member": n}) for n in numbers]
 
     async def open_first_free(
         self, open_member: Callable[[Settings], Member], timeout_s: float

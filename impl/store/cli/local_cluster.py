@@ -64,7 +64,6 @@ class LocalCluster:
             "start": self.restart_node,
             "pause": lambda i: self._signal(i, signal.SIGSTOP),
             "resume": lambda i: self._signal(i, signal.SIGCONT),
-            "go on": lambda i: self._signal(i, signal.SIGCONT),  # the released name of "resume"
             "cut off": lambda i: self._signal(i, signal.SIGUSR1),
             "reconnect": lambda i: self._signal(i, signal.SIGUSR2),
         }

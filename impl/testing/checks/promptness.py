@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import closing
 
-from impl.client import NOT_DONE
 from impl.client.connection import Connection
+from impl.client.failover import NOT_DONE
 from impl.testing.linearizability.requests import Error, Words, parsed
 from impl.testing.simulator import disk, network
 from impl.testing.simulator.network import NetworkLoop

@@ -12,7 +12,7 @@ from typing import Literal
 
 import hiredis
 
-from impl.client import NOT_DONE
+from impl.client.failover import NOT_DONE
 from impl.store.redis.commands.data import COMMANDS
 from impl.store.redis.limits import ClientLimits
 from impl.store.redis.scripts import calls, runner

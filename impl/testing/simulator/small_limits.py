@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Any
 
-from impl.client import MAX_OUTSTANDING
+from impl.client.client import MAX_OUTSTANDING
 from impl.store.server.limits import ServerLimits
 from impl.testing.simulator.network import WINDOW_BYTES
 
@@ -96,38 +96,6 @@ SELDOM: dict[str, list[float]] = {
     "store.flush_events": [1],  # so that a flush drops the whole database
 }
 """These hide more, so that only a quarter of the examples has each."""
-FORMER_NAMES = {
-    "client.MAX_OUTSTANDING": "outstanding_writes",
-    "snapshot_download.PIECE_BYTES": "backup_piece_bytes",
-    "apply_grace_period.LARGE": "node.grace_bytes",
-    "pacing.FULL_BATCH": "node.full_batch",
-    "writes.LARGE_BATCH": "node.large_batch_bytes",
-    "compaction.TRANSFER_IDLE_S": "node.compaction.transfer_idle_s",
-    "snapshots._STEP": "snapshot_sync_bytes",
-    "database.SORT_SLICE_KEYS": "store.sorted_per_step",
-    "revisions.MAX_QUIET": "store.quiet_prefixes",
-    "batching.LARGE": "clients.large_cost",
-    "pipeline.LARGE": "clients.large_cost",
-    "fair_scheduling.MAX_IN_FLIGHT": "clients.in_flight_cost",
-    "pipeline_batches.MAX_IN_FLIGHT": "clients.in_flight_cost",
-    "connection.SLICE_BYTES": "clients.read_slice_bytes",
-    "connection.WRITE_SLICE_BYTES": "clients.write_slice_bytes",
-    "entry_preparation.BUDGET_S": "clients.prepared_s",
-    "tracking_table.MAX_KEYS": "clients.tracked_keys",
-    "prediction.UNSENT_BYTES": "clients.predicted_bytes",
-    "network.WINDOW": "window_bytes",
-    "preparation.MAX_UNAPPLIED_BYTES": "node.unapplied_bytes",
-    "preparation.MAX_UNAPPLIED_ENTRIES": "node.unapplied_entries",
-    "sessions.IDLE_MS": "store.session_idle_ms",
-    "sessions.MAX_RESULT_BYTES": "store.session_bytes",
-    "database.MAX_EVENTS": "store.flush_events",
-    "connection.UNCOUNTED": "clients.uncounted_bytes",
-    "calls.MAX_CHANGES": "clients.script_changes",
-    "entry_preparation.BUDGET_BYTES": "clients.prepared_bytes",
-    "runner.MAX_ELAPSED_S": "clients.script_s",
-    "tracker.MAX_EVENTS": "clients.unsent_invalidations",
-}
-"""The printed tests of release 0.7 and earlier name constants, whose full names end like this."""
 
 
 def draw(random: Random) -> dict[str, float]:
@@ -144,8 +112,7 @@ def limits_with(drawn: Mapping[str, float]) -> ExampleLimits:
     """Return the limits with these values."""
     limits, defaults = ExampleLimits(), {path: values[0] for path, values in ALWAYS.items()}
     for path, value in {**FIXED, **defaults, **drawn}.items():
-        ending = ".".join(path.split(".")[-2:])
-        limits = _with_value(limits, FORMER_NAMES.get(ending, path), value)
+        limits = _with_value(limits, path, value)
     return limits
 
 

@@ -20,11 +20,8 @@ import pytest
 
 from checked_raft import ConfigError, Replicated, StorageError, command, now
 from checked_raft.testing import Simulation
-from examples.replicated_counter import Counter
 from impl.consensus.config.settings import Settings
 from impl.embedding.options import Options
-from impl.replica import Replica
-from impl.store.config.settings import StoreSettings
 from tests.impl.embedding.sample_objects import Order, OutOfStock, Shop
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
@@ -94,12 +91,6 @@ def test_a_wrong_setting_is_refused(options, text):
 def test_the_options_are_the_settings_of_a_member_and_three_more():
     named = {*Options.__annotations__, *PLACE} - {"max_bytes", "start_timeout", "skip_entries"}
     assert named == {setting.name for setting in fields(Settings)}
-
-
-def test_a_replica_accepts_and_logs_each_setting_of_the_server(caplog):
-    names = {each.name for each in fields(StoreSettings)} - {each.name for each in fields(Settings)}
-    Replica(Counter(), **PLACE, **dict.fromkeys(names, "1"))
-    assert {message.split("'")[1] for message in caplog.messages} == names
 
 
 @pytest.mark.parametrize("name", ["certs/peer-cert.pem", "--join", "data-dir (flag)"])

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from checked_raft import ConfigError
 from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
@@ -176,12 +177,10 @@ def test_an_invalid_snapshot_value_is_reported(
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 
 
-def test_a_command_that_cannot_be_replicated_is_rejected_at_once(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_command_that_cannot_be_replicated_is_rejected_at_once(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
-    Replica(Counter(), member=1, members=members, data_dir=tmp_path, request_timout="2s")
-    assert "'request_timout'; did you mean request_timeout? (it is ignored)" in caplog.text
+    with pytest.raises(ConfigError, match="did you mean request_timeout"):
+        Replica(Counter(), member=1, members=members, data_dir=tmp_path, request_timout="2s")
 
     async def run() -> None:
         async with Replica(
