@@ -17,7 +17,6 @@ from impl.consensus.membership.reachability import (
     reaches_quorum,
     unreachable,
 )
-from impl.consensus.transport.handshake import OUTDATED
 from impl.consensus.transport.links import ONE_WAY
 from spec.quorum import members
 from spec.recovery.identity import numbers_in
@@ -124,10 +123,11 @@ def check_membership(member: Monitored) -> Problem | None:
 
 def check_peers(member: Monitored) -> Iterator[Problem]:
     """Report unreachable members. This is only logged, because the node itself is healthy."""
-    everyone = numbers_in(member.node.server.configuration)
+    everyone = set(numbers_in(member.node.server.configuration))
+    everyone -= member.peers.outdated().keys()  # these are reported with the upgrade step
     remedy = "start it, repair the network, or replace it, before another member is stopped"
     for peer, reason in member.peers.failures().items():
-        if peer in everyone and reason not in (DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED):
+        if peer in everyone and reason not in (DIVERGED, FOREIGN, LOST, REPLACED):
             yield Problem(kind="away", text=f"n{peer} cannot be reached ({reason}): {remedy}")
 
 

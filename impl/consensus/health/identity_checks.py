@@ -11,7 +11,6 @@ from impl.consensus.health.monitored import Monitored
 from impl.consensus.health_conditions import Problem
 from impl.consensus.membership.exclusions import DIVERGED, FOREIGN, LOST, REPLACED
 from impl.consensus.membership.invitation import show_cluster
-from impl.consensus.transport.handshake import OUTDATED
 from spec.recovery.divergence import is_superseded
 from spec.recovery.fencing import Cause, Fence, yields_to
 from spec.recovery.identity import is_foreign, knows_a_cluster
@@ -217,7 +216,7 @@ def _rejected_peers(member: Monitored) -> Iterator[Problem]:
     connections = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
     connections += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
     own = show_cluster(admission.identity.cluster) or "without an ID"
-    texts = {m: f"n{m} is refused, since it {OUTDATED}" for m in peers.outdated()}
+    texts = {peer: f"n{peer} {reason}" for peer, reason in peers.outdated().items()}
     for peer, offer, address in connections:
         if offer is None:
             continue

@@ -139,9 +139,8 @@ class Admission:
     def predecessor_witness(self) -> ServerId | None:
         """Return a connected peer that has seen an earlier directory of this member, if any."""
         for member, offer in sorted(self._peers.offers().items()):
-            if has_met_predecessor(self.identity, offer.evidence) and not self.is_foreign(
-                member, offer
-            ):
+            has_met = has_met_predecessor(self.identity, offer.evidence)
+            if has_met and not self.is_foreign(member, offer):
                 return member
         return None
 

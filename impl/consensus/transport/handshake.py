@@ -4,10 +4,11 @@
    version 3, which every version of the program accepts.
 2. The member that connects sends an ``Offer``, which names the newest messages that it understands.
    The other one answers with its own, and both use the older of the two versions. The offer also
-   says which server of which cluster the sender is (``impl.consensus.membership.admission``).
+   states the sender's release, and which server of which cluster it is
+   (``impl.consensus.membership.admission``).
 3. It sends the offer again when that has changed, and now and then.
 
-A member that begins otherwise, or whose offer is too old, is *outdated*. It is reported, and all
+A member that begins otherwise, or whose release is too old, is *outdated*. It is reported, and all
 that it sends is ignored. Its connections stay open, or it would open them again at once.
 """
 
@@ -16,9 +17,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import StrEnum
 
-from impl.consensus.transport.wire import Hello
+from impl.consensus.transport.wire import RELEASE, Hello, LinkMessage, Offer, Release
 
-OUTDATED = "runs release 0.8 or earlier: upgrade it, with all other members"
+OLDEST_RELEASE: Release = 0, 11
+"""The previous release, which is the oldest that shares a cluster with this one."""
 
 
 class RejectReason(StrEnum):
@@ -51,3 +53,24 @@ def check(hello: Hello, own: Hello, spell: Callable[[str], str]) -> None:
     if hello.receiver != own.sender:
         text = f"expected n{hello.receiver}, but this is n{own.sender}: see {spell('members')}"
         raise HandshakeError(RejectReason.MEMBER, text)
+
+
+def why_outdated(first: LinkMessage) -> str:
+    """Return why a peer that sends this after its ``Hello`` is refused; empty if it is not.
+
+    The reason is a predicate of the sentence "n2 ...".
+    """
+    if not isinstance(first, Offer) or not first.has_receipts:
+        theirs = "0.8 or earlier"
+    elif first.release is not None and first.release < OLDEST_RELEASE:
+        theirs = _show(first.release)
+    else:  # this includes 0.9 and 0.10, whose offers equal those of 0.11
+        return ""
+    return (
+        f"runs release {theirs}, which is too old: upgrade all members to {_show(OLDEST_RELEASE)} "
+        f"first, or stop all and start them with {_show(RELEASE)}"
+    )
+
+
+def _show(release: Release) -> str:
+    return ".".join(map(str, release))

@@ -50,7 +50,7 @@ def member(
             timing=Timing(),
             fence=None,
         ),
-        peers=SimpleNamespace(heard=heard or {}, outdated=set, incoming=(), links={}, offers=dict),
+        peers=SimpleNamespace(heard=heard or {}, outdated=dict, incoming=(), links={}, offers=dict),
         disk=SimpleNamespace(is_refusing=is_full, usual_s=0.0, access_error=access_error),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         admission=SimpleNamespace(
