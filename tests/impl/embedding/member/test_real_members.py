@@ -42,10 +42,11 @@ def place(tmp_path):
     return {"member": 1, "members": addresses(1), "data_dir": tmp_path / "data"}
 
 
-def test_misuse_of_a_replica_raises_a_specific_error(place, caplog):
+def test_misuse_of_a_replica_raises_a_specific_error(place):
     async def run():
-        replica = Replica(machine := Counter(), **place, listen_http="127.0.0.1:1")
-        assert "an embedded member has no setting 'listen_http'" in caplog.text
+        with pytest.raises(checked_raft.ConfigError, match="has no setting 'listen_http'"):
+            Replica(Counter(), **place, listen_http="127.0.0.1:1")
+        replica = Replica(machine := Counter(), **place)
         with pytest.raises(RuntimeError, match="not started"):
             await replica.write(b"1")
         async with replica:
