@@ -53,7 +53,7 @@ class PlainObject:
         reply = machine.environment.new_context().run(invoke)
         if self._mistakes:
             raise AssertionError(self._mistakes[0])
-        return result_encoding.unpack(command, form, reply)
+        return result_encoding.unpack(command, reply)
 
     def upgrade(self, kind: type) -> None:
         """Continue with another version of the class, from a snapshot."""
