@@ -1,6 +1,6 @@
-"""An operator's mistakes that a healthy cluster must survive without losing a write.
+"""A start on a stale copy, which a healthy cluster must survive without losing a write.
 
-Each begins with a healed cluster, since a copy is detected only while a peer that saw its newer
+It begins with a healed cluster, since a copy is detected only while a peer that saw its newer
 state is up. ``impl.testing.scenarios.impostors`` has what may happen amid other faults.
 """
 
@@ -41,13 +41,13 @@ async def start_stale_copy(
 ) -> None:
     """Start a node on its copy; if ``was_alone``, on one from when it was the only member."""
     operator, node = system.operator, system.node(selector)
-    await _grow_to(system, 1)
+    await grow_to(system, 1)
     for other in operator.others(node) if was_alone else ():
         await operator.remove(other)
     await system.heal()
     if was_alone or not copy_of(node).exists():
         copy_directory(system, node)
-    await _grow_to(system, 3)
+    await grow_to(system, 3)
     await system.heal()
     await asyncio.sleep(CONTACT_S)
     if not copy_of(node).exists():
@@ -70,35 +70,7 @@ async def start_stale_copy(
     await members.rejoin(system, node)
 
 
-async def _grow_to(system: System, size: int) -> None:
+async def grow_to(system: System, size: int) -> None:
     """Promote any learner, and add voters until there are at least ``size``."""
     while system.operator.joining or len(system.voters()) < size:
         await members.grow(system, as_learner=False)
-
-
-async def start_duplicate(system: System, selector: NodeSelector, is_copy: bool) -> None:
-    """Run a second machine with a member's number, and with a copy of its directory or none."""
-    if len(system.voters()) < 2:
-        return
-    await asyncio.sleep(CONTACT_S)
-    node = system.node(selector)
-    duplicate = system.operator.twin(node)
-    system.note(f"a second machine runs as {node}, {'on a copy' if is_copy else 'empty'}")
-    if is_copy:
-        system.may_report_data_loss = True
-        duplicate.restore(node.copy())
-    duplicate.start()
-    system.traffic.keep_busy(0.3)
-    await asyncio.sleep(CONTACT_S)
-    assert not duplicate.is_ready, f"a duplicate is ready: {node}"
-    duplicate.kill()
-
-
-async def add_stuck_node(system: System, selector: NodeSelector) -> None:
-    """Replace a disk while a new node cannot catch up, and then cancel that node's addition."""
-    await _grow_to(system, 3)
-    async with members.stuck_addition(system) as (new, adding):
-        await members.replace_disk(system, selector, 0)
-        await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
-        await asyncio.wait([adding], timeout=CONTACT_S)
-        assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"

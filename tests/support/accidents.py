@@ -13,6 +13,7 @@ from impl.testing.checks.recovery import check_quiet
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.linearizability.requests import Request
 from impl.testing.procedures import members
+from impl.testing.procedures.mistakes import CONTACT_S, grow_to
 from impl.testing.procedures.wrong_commands import expect_refusal
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S, agree
@@ -164,3 +165,31 @@ ACCIDENTS: dict[str, Callable[[System, ServerNode, Random], Awaitable[None]]] = 
     "failed addition": fail_addition,
     "rollback": roll_back_all_but_one,
 }
+
+
+async def start_duplicate(system: System, selector: NodeSelector, is_copy: bool) -> None:
+    """Run a second machine with a member's number, and with a copy of its directory or none."""
+    if len(system.voters()) < 2:
+        return
+    await asyncio.sleep(CONTACT_S)
+    node = system.node(selector)
+    duplicate = system.operator.twin(node)
+    system.note(f"a second machine runs as {node}, {'on a copy' if is_copy else 'empty'}")
+    if is_copy:
+        system.may_report_data_loss = True
+        duplicate.restore(node.copy())
+    duplicate.start()
+    system.traffic.keep_busy(0.3)
+    await asyncio.sleep(CONTACT_S)
+    assert not duplicate.is_ready, f"a duplicate is ready: {node}"
+    duplicate.kill()
+
+
+async def add_stuck_node(system: System, selector: NodeSelector) -> None:
+    """Replace a disk while a new node cannot catch up, and then cancel that node's addition."""
+    await grow_to(system, 3)
+    async with members.stuck_addition(system) as (new, adding):
+        await members.replace_disk(system, selector, 0)
+        await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
+        await asyncio.wait([adding], timeout=CONTACT_S)
+        assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"

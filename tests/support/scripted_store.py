@@ -1,91 +1,53 @@
-"""The rules of fixed scenarios, which ``tests/impl`` runs every time.
+"""``StoreMachine`` with steps that only written tests take.
 
-Random examples never draw them. A ``variant`` is the seed of a fault's details.
+A ``variant`` is the seed of a fault's details.
 """
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Callable
 from random import Random
-from typing import Any
 
-from hypothesis import strategies as st
-from hypothesis.stateful import precondition, rule
-
-from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.procedures import backups, members, mistakes, repairs, wrong_commands
-from impl.testing.running.runner import StateMachine
+from impl.testing.example.system_under_test import NodeSelector
+from impl.testing.procedures import backups, members, mistakes, wrong_commands
 from impl.testing.scenarios import availability, corruption, endings, impostors
-
-Rule = Callable[..., None]
-
-
-def fixed(method: Rule) -> Rule:
-    """Declare a rule that only a written test calls, so that its arguments need no strategies."""
-    _, *parameters = inspect.signature(method).parameters
-    strategies: dict[str, Any] = dict.fromkeys(parameters, st.none())
-    declare: Callable[[Rule], Rule] = rule(**strategies)
-    return precondition(lambda machine: machine.is_replaying)(declare(method))
+from impl.testing.stateful import StoreMachine
+from tests.support import accidents
 
 
-def _fault_rule(name: str) -> Rule:
-    """Return one of the rules that inject a fault."""
+class ScriptedStore(StoreMachine):
+    """Under ``replay``, the invariants are checked after each of these methods, as after a rule."""
 
-    def inject(
-        self: FixedRules, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float
-    ) -> None:
+    def inject(self, fault: str, node: NodeSelector, lasts: float, variant: int, wait: float):
+        """Inject any fault of the catalog."""
         system = self.system
         system.spawn(system.injector.inject(fault, system.node(node), lasts, Random(variant)), wait)
 
-    inject.__name__ = name
-    return fixed(inject)
-
-
-class FixedRules(StateMachine):
-    """The rules of ``StoreMachine`` that only a written test calls."""
-
-    system: System
-
-    process_fault, network_fault = _fault_rule("process_fault"), _fault_rule("network_fault")
-    disk_fault, connection_fault = _fault_rule("disk_fault"), _fault_rule("connection_fault")
-
-    @fixed
     def replace_disk(self, node: NodeSelector, downtime: float, wait: float) -> None:
         """Restart a node with an empty disk as soon as ``/readyz`` of all voters answers 200."""
         self.system.operate(members.replace_disk(self.system, node, downtime), wait)
 
-    @precondition(lambda self: self.system.operator.removed)
-    @fixed
     def restart_removed_nodes(self, empty: bool, wait: float) -> None:
         """Let the removed nodes start again with their old settings, with or without data."""
         self.system.operate(members.restart_removed(self.system, empty), wait)
 
-    @fixed
     def copy_directory(self, node: NodeSelector) -> None:
         """Take a volume snapshot at this very moment, for ``start_stale_copy``."""
         mistakes.copy_directory(self.system, self.system.node(node))
 
-    @fixed
     def start_impostor(self, node: NodeSelector, kind: str, wait: float) -> None:
         """Start a stale copy, a duplicate or a stranger, whatever faults are active."""
         self.system.operate(impostors.run_impostor(self.system, node, kind), wait)
 
-    @precondition(lambda self: availability.can_check(self.system))
-    @fixed
     def follower_fault(self, fault: str, lasts: float, variant: int) -> None:
         """Let only one follower fail. Clients of the other nodes must see no error and no delay."""
         self.system.run(self.system.settle())
         self.system.run(availability.fail_one_follower(self.system, fault, lasts, variant))
 
-    @precondition(lambda self: availability.can_check(self.system))
-    @fixed
     def leader_fault(self, fault: str, variant: int) -> None:
         """Let only the leader fail. The others must replace it and serve before it returns."""
         self.system.run(self.system.settle())
         self.system.run(availability.fail_leader(self.system, fault, variant))
 
-    @fixed
     def lasting_fault(self, fault: str, node: NodeSelector) -> None:
         """Check that a fault shows in status, metrics and logs until it ends, and no longer.
 
@@ -97,46 +59,38 @@ class FixedRules(StateMachine):
         if availability.can_check(system) and not system.operator.joining:
             system.run(endings.report_fault(system, fault, node))
 
-    @fixed
     def lose_file(self, node: NodeSelector, seed: int) -> None:
         """Corrupt a file that a running node can write again, and check that it does."""
         system = self.system
         system.run(system.settle())
         system.run(corruption.corrupt_while_running(system, system.node(node), Random(seed)))
 
-    @fixed
     def restore_backup(self, node: NodeSelector, loses_disk: bool = False) -> None:
         """Restore a new cluster from a fresh backup. The example continues with that cluster."""
         system = self.system
         system.run_alone(backups.restore_idle_cluster(system, system.node(node), loses_disk))
 
-    @fixed
     def start_stale_copy(self, node: NodeSelector, was_alone: bool, isolated: bool) -> None:
         """Start a node on an earlier copy, perhaps cut off at first. Only it may be fenced."""
         self.system.run_alone(mistakes.start_stale_copy(self.system, node, was_alone, isolated))
 
-    @fixed
     def start_duplicate(self, node: NodeSelector, copy: bool) -> None:
         """Run a second machine with a member's number. The members must ignore it."""
-        self.system.run_alone(mistakes.start_duplicate(self.system, node, copy))
+        self.system.run_alone(accidents.start_duplicate(self.system, node, copy))
 
-    @fixed
     def start_stranger(self, node: NodeSelector) -> None:
         """Run an empty node of another cluster at a member's address. It must not join."""
         self.system.run_alone(impostors.run_impostor(self.system, node, "stranger"))
 
-    @fixed
     def add_stuck_node(self, node: NodeSelector) -> None:
         """Add a node that cannot catch up. It must block neither a repair nor its own removal."""
-        self.system.run_alone(mistakes.add_stuck_node(self.system, node))
+        self.system.run_alone(accidents.add_stuck_node(self.system, node))
 
-    @fixed
     def wrong_commands(self, node: NodeSelector) -> None:
         """Send administrative commands that must be refused, and dry runs."""
         self.system.run(self.system.settle())
         self.system.run(wrong_commands.send_all(self.system, node))
 
-    @fixed
     def repair_members(self, accident: str, node: NodeSelector, seed: int) -> None:
         """Recover from a new address, from restored volumes, or from a new node that fails."""
-        self.system.run_alone(repairs.run(self.system, accident, node, Random(seed)))
+        self.system.run_alone(accidents.run(self.system, accident, node, Random(seed)))
