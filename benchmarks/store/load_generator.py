@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import cast
 
 import hiredis
+import numpy as np
 import uvloop
 
 KEYS = 10_000
@@ -209,11 +210,6 @@ async def run(options: argparse.Namespace) -> Measurement:
     return measurement
 
 
-def percentile(values: list[float], share: float) -> float:
-    """Return the quantile ``share`` of the values."""
-    return sorted(values)[min(len(values) - 1, int(len(values) * share))]
-
-
 def main() -> None:
     """Run the load, and print the result as JSON."""
     parser = argparse.ArgumentParser(
@@ -235,8 +231,8 @@ def main() -> None:
                 "operations": len(measured.latencies),
                 "errors": measured.errors,
                 "per_second": len(measured.latencies) / options.seconds,
-                "p50_ms": 1000 * percentile(latencies, 0.5),
-                "p99_ms": 1000 * percentile(latencies, 0.99),
+                "p50_ms": 1000 * np.percentile(latencies, 50, method="inverted_cdf"),
+                "p99_ms": 1000 * np.percentile(latencies, 99, method="inverted_cdf"),
                 "cpu_s": used.ru_utime + used.ru_stime,
                 "max_ms": 1000 * max(latencies),
             }

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterable, Iterator
+from io import BytesIO, TextIOWrapper
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -27,11 +27,10 @@ class BadTrace(ModelError):
 
 
 def text_of(file: Path) -> str:
-    """Return the text of a file. Raises ``BadTrace``."""
+    """Return the text of a file, also in PowerShell's UTF-16. Raises ``BadTrace``."""
     try:
-        with file.open("rb") as stream:
-            is_wide = stream.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE)  # PowerShell writes UTF-16
-        return file.read_text(encoding="utf-16" if is_wide else "utf-8-sig")
+        data = file.read_bytes()
+        return TextIOWrapper(BytesIO(data), json.detect_encoding(data)).read()
     except OSError as error:
         raise BadTrace(f"{file}: {error.strerror}") from None
     except UnicodeDecodeError:

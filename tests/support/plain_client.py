@@ -8,7 +8,8 @@ from random import Random
 
 import hiredis
 
-from impl.client.connection import encode, split_address
+from impl.addresses import split_address
+from impl.client.connection import encode
 from impl.client.failover import NOT_DONE
 from impl.testing.linearizability.requests import Words
 

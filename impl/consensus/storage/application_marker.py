@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from impl.consensus.storage.files import StorageError, disk_errors, make_directory, publish
+from impl.consensus.storage.files import StorageError, disk_errors, make_directory, replace_file
 
 FILE = "application"
 REPLICA = "Replica"
@@ -41,6 +41,4 @@ def bind_directory(directory: Path, application: str) -> None:
     if application and not application_of(directory):
         with disk_errors(directory):
             make_directory(directory, 0o700)
-            with open(directory / f"{FILE}.new", "wb") as draft:
-                draft.write(application.encode() + b"\n")
-                publish(draft, directory / FILE)
+            replace_file(directory / FILE, application.encode() + b"\n")

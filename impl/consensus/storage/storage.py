@@ -29,7 +29,7 @@ from impl.consensus.storage.files import (
     is_signed,
     lock,
     make_directory,
-    publish,
+    replace_file,
     sign,
     sync,
     sync_directory,
@@ -232,9 +232,7 @@ class SqliteStorage:
     def write_identity(self, content: bytes, *, has_cluster: bool) -> None:
         """Replace the file ``identity`` atomically and durably; see ``identity_files``."""
         with self._identity_lock, disk_errors(self._identity):
-            with open(self._identity.with_suffix(".new"), "wb") as draft:
-                draft.write(_line(content))
-                publish(draft, self._identity)
+            replace_file(self._identity, _line(content))
             self._identity_content = content
             if has_cluster:
                 require_identity(self._identity.with_name("watermark"))

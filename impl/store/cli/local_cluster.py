@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import impl
-from impl.consensus.storage.files import lock, publish, sign
+from impl.consensus.storage.files import lock, replace_file, sign
 from impl.store.server.server import PARTITION_SIGNALS
 
 SIZE = 3
@@ -118,9 +118,7 @@ class LocalCluster:
         file = self.directory / "cluster.json"
         nodes = {str(i): asdict(p) for i, p in self.ports.items()}
         stored = {"cluster_id": self.cluster_id, "nodes": nodes, "removed": sorted(self.removed)}
-        with file.with_suffix(".new").open("wb") as draft:
-            draft.write(json.dumps(stored, indent=2).encode() + b"\n")
-            publish(draft, file)
+        replace_file(file, json.dumps(stored, indent=2).encode() + b"\n")
 
     def start(self) -> Iterator[str]:
         """Start every member; yield a line for each when it listens."""

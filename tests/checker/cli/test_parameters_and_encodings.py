@@ -87,5 +87,5 @@ def test_characters_that_the_terminal_cannot_encode_are_escaped(tmp_path, encodi
         check=False,
     )
     assert done.returncode == 12
-    assert b"P2: ask -> " in done.stdout
+    assert b"P2: ask \\u2192 " in done.stdout
     assert b"\\u4e16" in done.stdout
