@@ -15,8 +15,8 @@ A node joins by *invitation*: only a cluster that it has reached at an address i
 whose ID it was given, or, failing both, that was told to add its member number, now or earlier. Any
 other peer is a *caller*, which can only keep it from bootstrapping.
 
-A cluster that was created by an earlier release has no ID at first. Its servers use their member
-numbers, and it gets an ID when all its voters have an incarnation.
+Directories of releases 0.1 to 0.3, and those that 0.4 restored, have no cluster ID. Their servers
+use their member numbers, and the cluster gets an ID when all its voters have an incarnation.
 """
 
 from __future__ import annotations
@@ -353,7 +353,7 @@ def _join_without_id(
     """Join a cluster of an earlier release, which has no cluster ID, under the member number.
 
     A node whose number has had other data, or has a vote, may have lost that data. It stays outside
-    until the cluster has an ID. Among peers of earlier releases alone, only the former is known.
+    until the cluster has an ID.
     """
     identity = own.identity
     is_waiting = identity.has_seen_cluster and identity.server_id is None

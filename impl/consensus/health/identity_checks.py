@@ -61,7 +61,7 @@ def _loss_of_peer(member: Monitored, peer: ServerId, reason: str) -> str:
             "the cluster has lost; see the status of both"
         )
     if offer.introduction.identity.server_id is None:
-        return f"n{peer} has lost its data, and can rejoin when all members run this version"
+        return f"n{peer} has lost its data, and can rejoin when all voters are up"
     remedy = f"{KEEP}; see its status"
     if member.admission.serves_without(peer):
         remedy = "stop it, and restart it with an empty one"
@@ -156,7 +156,7 @@ def _why_empty(member: Monitored) -> str:
     peer = admission.predecessor_witness()
     if peer is None or member.node.removed_by is not None:
         return ""
-    needs = "a quorum of the others" if own.identity.cluster else "this version on all members"
+    needs = "a quorum of the others" if own.identity.cluster else "all voters"
     counted = member.peers.offers()[peer].introduction.members
     if own.has_entries and member.settings.member not in counted:
         return ""  # a learner has no vote to regain
@@ -195,7 +195,7 @@ def _why_no_cluster(member: Monitored) -> str:
             )
     if any(peer.has_entries for peer in others.values()):
         if own.identity.has_seen_cluster and own.identity.server_id is None:
-            return f"{where} is empty: it can join when all members are up and run this version"
+            return f"{where} is empty: it can join when all voters are up"
         return ""
     if member.settings.join or own.initial_members or own.is_member:
         return ""

@@ -74,7 +74,7 @@ class Status:
     voter: bool = True
     """Whether the node knows that it is a member of a committed configuration."""
     cluster_id: str = ""
-    """Empty until the node has joined a cluster, and while any member runs an earlier release."""
+    """Empty until the node has joined a cluster, and while that cluster has no ID."""
     server_id: str = ""
     """The Raft server ID in hexadecimal. It equals the member number only for a founding member."""
     stopped: str = ""

@@ -68,7 +68,7 @@ class IdentityStore:
             store_identity(storage, identity)
         else:
             identity = msgspec.json.decode(content, type=Identity)
-        if has_entries and identity.server_id is None:  # the directory is from an earlier release
+        if has_entries and identity.server_id is None:  # a directory of format 2
             identity = replace(identity, server_id=member)
         self.identity = identity
         """The identity that is durable."""

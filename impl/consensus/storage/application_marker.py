@@ -1,7 +1,7 @@
 """Records which kind of state machine a data directory is for, since no other can read its log.
 
 The file ``application`` names the kind for an embedded member. A server's directory has no such
-file, nor does that of a ``Replica`` which has only run with an earlier release.
+file, nor does that of a ``Replica`` which has only run with release 0.3 or earlier.
 """
 
 from __future__ import annotations

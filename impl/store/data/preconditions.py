@@ -37,7 +37,7 @@ Missing = tuple[int, bytes, int]
 
 
 class _Conditional(msgspec.Struct, array_like=True):
-    """A command with its preconditions. Older versions ignore fields at the end."""
+    """A command with its preconditions. Stored entries may lack the fields with defaults."""
 
     missing: list[Missing]
     command: bytes

@@ -92,6 +92,5 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         greeting + framed(msgpack.encode(["OfALaterVersion", []])),
         greeting + framed(msgpack.encode(["RequestVote", []])),
         greeting + PEER.frame(bad_offer),
-        greeting + PEER.frame(replace(bad_offer, reason="speaks 4")),  # release 0.2
         greeting + PEER.frame(Offer.blank(unknown)),
     ]
