@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from spec._util.fast_replace import replace
 from spec.log import last_index
 from spec.membership import peers
-from spec.quorum import is_majority, is_quorum, members
+from spec.quorum import is_quorum, members
 from spec.raft import recover
 from spec.state import Configuration, Leader, Server, ServerId
 
@@ -250,7 +250,7 @@ def next_identity(
     if any(map(knows_a_cluster, callers)) and not identity.has_seen_cluster:
         return Identity(incarnation=identity.incarnation, was_called=True)
     if any(p.initial_members not in (set(), own.initial_members) for p in (*invited, *callers)):
-        return identity  # each side could be a majority of its own list
+        return identity  # the shorter list could be complete without the longer one
     if has_waited and own.initial_members:
         return _bootstrap(own, others)
     return identity
@@ -319,25 +319,24 @@ def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
 
 
 def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:
-    """Bootstrap a cluster once a majority of the initial members is connected, all of them empty.
+    """Bootstrap a cluster once all initial members are connected, all of them empty.
 
-    Nodes that see the same peers derive the same ID. Nodes that see different ones may propose
-    different IDs, of which one at most gets a majority; if none does, they agree as soon as all
-    initial members are connected.
+    A majority is not enough: the missing member may have the data of an existing cluster. Nodes
+    that see the same directories derive the same ID. If a directory is lost before the first entry,
+    the others derive it again.
     """
-    identity, initial = own.identity, own.initial_members
-    candidates = [p for p in others if p.initial_members]
-    founders = frozenset(p.identity.incarnation for p in (own, *candidates))
-    if member_numbers(founders) == initial:
-        return _in_cluster(identity, founders)
-    if identity.cluster is not None:
-        return identity
-    proposed = [p.identity.cluster for p in others if p.identity.cluster is not None]
-    if inviting := [cluster for cluster in proposed if identity.incarnation in cluster]:
-        return _in_cluster(identity, min(inviting, key=sorted))
-    if not proposed and is_majority(member_numbers(founders), initial):
-        return _in_cluster(identity, founders)
-    return identity
+    founders = frozenset(p.identity.incarnation for p in (own, *others) if p.initial_members)
+    is_complete = member_numbers(founders) == own.initial_members
+    return _in_cluster(own.identity, founders) if is_complete else own.identity
+
+
+def may_found_a_rival(member: ServerId, initial: Set[ServerId], cluster: Set[ServerId]) -> bool:
+    """Return whether the loss of one member's disk could create a second cluster (§5.1).
+
+    ``initial`` are the members with which it would bootstrap. If it needs nobody else, it must not
+    belong to a ``cluster`` with other members.
+    """
+    return initial == {member} and initial < cluster
 
 
 # --- Clusters without an ID ---------------------------------------------------------------------

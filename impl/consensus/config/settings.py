@@ -26,7 +26,7 @@ from impl.consensus.config.values import (
     unquoted,
 )
 from impl.consensus.spelling import Assignment, Name, Option, Part
-from spec.state import ServerId
+from spec.state import Configuration, ServerId
 
 
 def setting(parse: Callable[[str], Any], text: str, default: Any = MISSING, **more: Any) -> Any:
@@ -55,7 +55,7 @@ class Settings:
     )
     bootstrap: bool = setting(
         parse_switch,
-        "let a majority of the initial members create a cluster when their directories are empty; "
+        "let the initial members create a cluster when all run, and all have empty directories; "
         "if false, only the command `init` creates one",
         True,
     )
@@ -121,6 +121,11 @@ class Settings:
         address = self.listen_peers or dict(self.members).get(self.member)
         assert address is not None, "checked when the settings were made"
         return address
+
+    @property
+    def first_configuration(self) -> Configuration:
+        """The initial members; none for a node that waits to be added."""
+        return Configuration(old=frozenset(() if self.join else dict(self.members)))
 
     @property
     def advertised_peer_address(self) -> Address:

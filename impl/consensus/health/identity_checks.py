@@ -197,6 +197,8 @@ def _why_no_cluster(member: Monitored) -> str:
         if own.identity.has_seen_cluster and own.identity.server_id is None:
             return f"{where} is empty: it can join when all voters are up"
         return ""
+    if own.initial_members and (awaited := [*_awaited_founders(member)]):
+        return f"{where} is empty, and a new cluster needs all listed members: {'; '.join(awaited)}"
     if member.settings.join or own.initial_members or own.is_member:
         return ""
     if own.identity.has_seen_cluster or own.identity.was_called or member.settings.cluster_id:
@@ -208,6 +210,25 @@ def _why_no_cluster(member: Monitored) -> str:
         f"{where} is empty, and no member of an existing cluster is connected: start one; for a "
         f"new cluster, {spelling.how_to_create_cluster()}"
     )
+
+
+def _awaited_founders(member: Monitored) -> Iterator[str]:
+    """Yield for each listed member that keeps this node from bootstrapping why it does."""
+    admission, spelling = member.admission, member.spelling
+    for number in sorted(admission.introduction.initial_members - {member.settings.member}):
+        peer = admission.introductions.get(number)
+        if peer is None:
+            yield f"n{number} is not connected, and may have a cluster's data: start it"
+        elif peer.identity.was_called or peer.identity.has_seen_cluster:
+            yield (
+                f"n{number} has been contacted by an existing cluster: start a member of that; for "
+                f"a new cluster, stop the old one, and restart n{number} with an empty directory"
+            )
+        elif not peer.initial_members:
+            yield (
+                f"n{number} may not create one: see its {spelling.option('bootstrap')}, "
+                f"{spelling.option('join')} and {spelling.option('cluster_id')}"
+            )
 
 
 def _rejected_peers(member: Monitored) -> Iterator[Problem]:

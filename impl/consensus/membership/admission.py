@@ -154,7 +154,10 @@ class Admission:
         return not may_lead(self.evidence, last_entry(self._node.server))
 
     def is_late(self, member: ServerId) -> bool:
-        """Return whether an initial member has had no directory in this cluster so far."""
+        """Return whether an initial member has had no directory in this cluster so far.
+
+        Only directories of 0.4 to 0.11 can be in that state: there, a majority could bootstrap.
+        """
         identity = self.identity
         if identity.cluster is None or identity.is_upgraded:
             return False

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 
-from impl.consensus.config.address import ConfigError
+from impl.consensus.config.address import Address, ConfigError
 from impl.consensus.config.settings import Settings
 from impl.consensus.spelling import Option, Spelling
 from impl.consensus.transport.peers import Peers
@@ -17,6 +18,7 @@ from spec.recovery.identity import (
     Identity,
     Introduction,
     is_invitation,
+    may_found_a_rival,
     was_added,
 )
 from spec.state import ServerId
@@ -40,6 +42,25 @@ class Invitation:
     def may_bootstrap(self) -> bool:
         """Whether the node may create a cluster without a command."""
         return self.settings.bootstrap and self.settings.cluster_id is None
+
+    def why_not_among(self, members: Mapping[ServerId, Address | None], spelling: Spelling) -> str:
+        """Return why these settings are unsafe among these members; empty if they are safe.
+
+        An address is ``None`` if it is not known.
+        """
+        settings = self.settings
+        initial = settings.first_configuration.old if self.may_bootstrap else frozenset()
+        if not may_found_a_rival(settings.member, initial, members.keys()):
+            return ""
+        addresses = {**members, **dict(settings.members)}
+        listed = ",".join(
+            f"{member}={'HOST:PORT' if not address or address.is_wildcard else address}"
+            for member, address in sorted(addresses.items())
+        )
+        return (
+            f"after a lost disk, n{settings.member} would create a second cluster by itself: "
+            f"restart it with {spelling.assignment(members=listed)}"
+        )
 
     def covers(self, own: Introduction, peer: ServerId, offer: Offer) -> bool:
         """Return whether the node may join the cluster of the peer that sent a handshake."""

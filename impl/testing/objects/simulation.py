@@ -207,7 +207,7 @@ class Simulation(Generic[S]):
     def start(self, member: int, kind: type[Any] | None = None, **options: Unpack[Options]) -> None:
         """Start a member, with another version of the class or other settings if given.
 
-        A new number joins.
+        A new number joins. Its ``members`` are all that have been started so far.
         """
         if member not in self._nodes:
             self._nodes[member] = self._cluster.prepare(member)
@@ -217,7 +217,7 @@ class Simulation(Generic[S]):
                 raise ValueError(f"member {member} is running: stop it before its upgrade")
             node.kind = Schema(kind).kind
             self._versions.add(kind)
-        node.flags |= cast(dict[str, Any], options)
+        node.flags |= {"members": self._cluster.members()} | cast(dict[str, Any], options)
         node.start()
         self.wait(0.01)
 

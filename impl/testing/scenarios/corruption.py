@@ -34,7 +34,7 @@ async def corrupt_while_stopped(system: System, node: ServerNode, random: Random
     """
     nemesis = system.injector.nemesis
     is_idle = node in nemesis.idle("process") and node in nemesis.idle("disk")
-    if not is_idle or system.injector.is_suspended:
+    if not is_idle:
         return
     system.injector.record("corruption", node)
     with nemesis.occupy(node, "process"), nemesis.occupy(node, "disk"):

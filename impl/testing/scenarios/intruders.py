@@ -38,7 +38,7 @@ async def overwrite_committed_entry(system: System, node: ServerNode) -> None:
     Such an election loses writes, so ``StoreMachine`` never lets it happen, and makes up a request.
     """
     injector = system.injector
-    if injector.is_suspended or node not in injector.nemesis.idle("process") or node.leads:
+    if node not in injector.nemesis.idle("process") or node.leads:
         return
     server, leader = node.raft.server, node.raft.leader_id
     if leader is None or server.commit_index <= base_index(server.log):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.member import check_first_members, first_members
+from impl.consensus.member import check_first_members
 from impl.consensus.storage.journal import PersistentState
 from impl.store.config.sources import ResolvedSettings, configure
 from impl.store.config.text_files import read_password
@@ -267,13 +267,13 @@ def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
     begun = PersistentState(configuration=Configuration(old=frozenset({ServerId(1)})))
     with pytest.raises(ConfigError, match=r"created with the initial members \[1\], not \[1, 2\]"):
         check_first_members(settings, begun)
-    check_first_members(settings, PersistentState(configuration=first_members(settings)))
+    check_first_members(settings, PersistentState(configuration=settings.first_configuration))
     begun.current_term = Term(1)  # from now on the log is authoritative
     check_first_members(settings, begun)
     joining = configured({"join": "true"}).settings
-    check_first_members(joining, PersistentState(configuration=first_members(joining)))
+    check_first_members(joining, PersistentState(configuration=joining.first_configuration))
     with pytest.raises(ConfigError, match=", not none"):
-        check_first_members(joining, PersistentState(configuration=first_members(settings)))
+        check_first_members(joining, PersistentState(configuration=settings.first_configuration))
 
 
 @pytest.mark.parametrize(
