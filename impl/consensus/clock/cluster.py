@@ -12,12 +12,13 @@ stepped, which is the only sign of a suspension.
 **It restarts when all nodes were down.** If no node knows the time, the new leader takes the median
 of the wall clocks: the downtime counts, and one wrong clock of three decides nothing.
 
-**A single member follows its wall clock forward**: it has no second opinion. Several members
-only report such a step, since following a wrong one would end all locks early.
+**With a skew, it never jumps under a leader.** A state machine may record by how much the log's
+time is ahead of a quorum's wall clocks, or behind them. Times that clients give or read as Unix
+times then refer to the cluster clock minus this skew. A jump would end locks early, so the
+followers go back to a leader that has stood still, and a restart of all nodes adds only the
+downtime.
 
-**It is set back by a skew.** The log's time never decreases. If it is ahead of a quorum's wall
-clocks, a state machine may record the difference. Times that clients give or read as Unix times
-then refer to the cluster clock minus this skew.
+**Without a skew, a single member follows its wall clock forward**: it has no second opinion.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ TOLERATED_MS = 1000
 """A clock that differs by more is wrong, and has not merely drifted."""
 AGREED_MS = 25
 """Clocks that differ by less agree."""
+JUMP_MS = 100
+"""A longer step forward would end locks noticeably early."""
 LONGEST_SLEEP_MS = 31 * 86_400_000
 """A single member does not follow a longer step of its wall clock."""
 RETRY_S = 0.1
@@ -69,6 +72,8 @@ class ClusterClock:
         self._offset = -1000 * clock.now()
         self.is_known = False
         """Whether the time was learned from another node, or restarted from the wall clocks."""
+        self.has_skew = False
+        """Whether the state machine records a skew."""
         self.skew_ms: Callable[[], int] = lambda: 0
         """Returns how far the state machine expects this clock to be ahead of the wall clocks."""
         self.is_skew_current: Callable[[], bool] = lambda: True
@@ -134,10 +139,7 @@ class ClusterClock:
         return self._offset - self.skew_ms()
 
     def skew_error_ms(self) -> int:
-        """Return the least change of the skew that a quorum of wall clocks calls for, or 0.
-
-        The skew never becomes negative: a clock that is behind may have missed elapsed time.
-        """
+        """Return the least change of the skew that a quorum of wall clocks calls for, or 0."""
         if not self.is_known:
             return 0
         walls, own = {**self._walls, self.me: self._wall_offset()}, self._unix_offset
@@ -145,7 +147,7 @@ class ClusterClock:
         for sign in (1, -1):
             voters = {i for i, error in errors.items() if sign * error > TOLERATED_MS}
             if voters and is_quorum(self._configuration, voters):
-                return max(min((errors[i] for i in voters), key=abs), -self.skew_ms())
+                return min((errors[i] for i in voters), key=abs)
         return 0
 
     def can_stamp(self, configuration: Configuration) -> bool:
@@ -178,7 +180,7 @@ class ClusterClock:
         if abs(step_ms) > AGREED_MS:
             slept_ms = min(step_ms, wall - self._offset)
             is_alone = self.is_known and members(self._configuration) == (self.me,)
-            if is_alone and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
+            if is_alone and not self.has_skew and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
                 self._offset += slept_ms
             self.discard_comparisons()
         oldest = self._clock.now() - VALID_S
@@ -240,12 +242,22 @@ class ClusterClock:
         if is_enough and (is_complete or now >= self._began_at + ROUND_S / 2):
             self._samples = None
             if bounds:
-                low, high = _median([*bounds.values()])
+                low, high = self._agreed(bounds)
                 self._offset = max(low, min(own, high)) if self.is_known else low
                 step_ms = max(-AGREED_MS, min(AGREED_MS, own - self._offset)) * self.is_known
                 self._drift_ms += (step_ms - self._drift_ms) / 10
                 self.is_known, self._checked_at = True, now
                 self.not_before(self._log_ms)
+
+    def _agreed(self, bounds: dict[ServerId, tuple[float, float]]) -> tuple[float, float]:
+        """Return bounds on the offset that all members take, given the bounds on each one's."""
+        low, high = _median([*bounds.values()])
+        is_new_leader = self._leader == self.me and self._checked_at == -inf
+        if not self.has_skew or is_new_leader or self._leader not in bounds:
+            return low, high
+        # A leader that has stood still may have granted locks since, which a jump would end.
+        leading = bounds[self._leader]
+        return leading if low - leading[1] > JUMP_MS else (low, high)
 
     def ask(self, peer: ServerId) -> bool:
         """Send a time request; return ``False`` if the peer is certainly unreachable."""
@@ -291,12 +303,12 @@ class ClusterClock:
             return None
         majority = self._median_wall_offset() - self._unix_offset
         if abs(majority) > TOLERATED_MS:
-            remedy = (
-                "if the machines were suspended, keys expire that much later; to correct it, "
-                "stop all nodes and start them again"
-                if majority > 0
-                else "a store sets it back by itself; otherwise save a snapshot and restore it"
-            )
+            if self.has_skew:
+                remedy = "the leader corrects that within seconds"
+            elif majority > 0:
+                remedy = "to correct it, stop all nodes and start them again"
+            else:
+                remedy = "to correct it, save a backup and restore it"
             text = (
                 f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: the "
                 f"Unix times that clients give and read differ by that; {remedy}"

@@ -1,7 +1,7 @@
-"""Sets the time that clients see back, if the cluster clock is ahead of most wall clocks.
+"""Corrects the time that clients see, if the cluster clock is far from most wall clocks.
 
 One log entry changes the store's skew. No key's remaining TTL changes, so no lock ends early, even
-if those wall clocks are wrong; the skew is lowered again when they return.
+if those wall clocks are wrong; the skew changes again when they return.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ log = logging.getLogger("impl.admin.server")
 
 def share_skew(node: Node, store: KeyValueStore) -> None:
     """Let the node's cluster clock read the store's skew."""
+    node.time.has_skew = True
     node.time.skew_ms = lambda: store.timeline.skew_ms
     node.time.is_skew_current = lambda: node.applied_index == last_index(node.server.log)
 
