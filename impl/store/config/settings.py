@@ -51,7 +51,7 @@ class StoreSettings(Settings):
         parse_path, "file with the password that clients give to AUTH", None
     )
     insecure_clients: bool = setting(
-        parse_switch, "allow remote clients without TLS or a password", False
+        parse_switch, "allow remote clients without a password or a certificate", False
     )
 
     memory_budget: Size | None = setting(
@@ -89,12 +89,12 @@ class StoreSettings(Settings):
         super().__post_init__()
         check_files(self, ("cert", "key"), optional=("cacert",))
         check_files(self, ("password_file",))
-        is_secured = self.cert is not None or self.password_file is not None
+        is_secured = self.cacert is not None or self.password_file is not None
         if not (self.listen_clients.is_loopback or is_secured or self.insecure_clients):
             raise ConfigError(
                 f"listen-clients {self.listen_clients} is reachable from other machines without "
-                "TLS or a password: give --cert and --key, or --password-file, or "
-                "--insecure-clients"
+                "a password or client certificates: give --password-file, or --cacert with --cert "
+                "and --key, or --insecure-clients"
             )
 
     @property

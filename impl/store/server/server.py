@@ -179,8 +179,6 @@ class StoreServer:
         """Yield the health conditions that only a server has."""
         if self._is_stopping:
             yield Problem(kind="stopped", text=STOPPING, is_ready=False)
-        if (text := open_access(self._settings)) and not self._settings.insecure_clients:
-            yield Problem(kind="open-access", text=text)
         yield from check_memory(self._store.used_bytes, self._store.quota)
         yield from check_certificates(self._validities, self.node.clock.wall_ms())
         for error in self._unusable.values():

@@ -88,11 +88,13 @@ def test_a_deeply_nested_configuration_file_is_an_error_of_one_line(tmp_path) ->
     assert "nested too deeply" in check("--config", tmp_path / "raft.toml").stderr
 
 
-def test_tls_without_a_credential_is_accepted_with_a_warning(tmp_path) -> None:
+def test_tls_without_a_credential_is_refused_unless_that_is_asked_for(tmp_path) -> None:
     make_development_certificates(tmp_path, "raft", members=1)
     flags = ["--cert", tmp_path / "member-1.crt", "--key", tmp_path / "member-1.key"]
     flags += ["--listen-clients", "0.0.0.0:1"]
     done = check(*flags)
+    assert (done.exit_code, "give --password-file, or --cacert" in done.stderr) == (2, True)
+    done = check(*flags, "--insecure-clients", "true")
     assert (done.exit_code, "warning: anyone who can reach" in done.stderr) == (0, True)
     assert "anyone" not in check(*flags, "--cacert", tmp_path / "ca.crt").stderr
 
