@@ -24,7 +24,7 @@ async def check_rest_is_refused(node, first):
         assert [str(reply)[:8] for reply in replies if reply not in (b"OK", b"QUEUED")] == 6 * [
             "TRYAGAIN"
         ]
-        assert await connection.ask_all([INCR]) == [1]
+    assert await node.ask(*INCR) == 1
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
@@ -99,6 +99,25 @@ def test_commands_that_still_wait_in_the_socket(nodes):
         line.sendall(100 * encode(INCR))
         receive(len(first) + 100)
         assert {str(reply) for reply in replies} == {"TRYAGAIN later"}
-        line.sendall(encode(INCR))
-        receive(len(first) + 101)
-    assert replies[-1] == 1
+        assert line.recv(1) == b""
+
+
+@pytest.mark.parametrize(("sent", "count"), [(1, b"1"), (50, None)])
+def test_what_arrives_after_the_refusal_of_a_pipeline_is_not_executed(run_scenario, sent, count):
+    """But a client that sends one command at a time keeps its connection."""
+
+    async def scenario(operator, *_):
+        node, *others = operator.by_role()
+        for other in others:
+            other.kill()
+        reader, writer = await asyncio.open_connection("127.0.0.1", node.clients)
+        await asyncio.sleep(1)
+        writer.write(sent * encode(INCR))
+        assert (await reader.readline()).startswith(b"-TRYAGAIN")
+        await operator.start()
+        await asyncio.sleep(1)
+        writer.write(sent * encode(INCR))
+        await asyncio.sleep(1)
+        assert await node.ask("GET", "n") == count
+
+    run_scenario(scenario)
