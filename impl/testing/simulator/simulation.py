@@ -70,6 +70,7 @@ def open_simulation(seed: int) -> Iterator[Simulation]:
         stack.enter_context(_deferred_collection(disks.root))
         loop = NetworkLoop(random.Random(seed))
         logger = logging.getLogger("impl")
+        stack.enter_context(patch("impl.locks.monotonic", loop.time))
         stack.enter_context(patch.multiple(logger, handlers=[loop.log], propagate=False))
         stack.callback(logger.setLevel, logger.level)
         logger.setLevel(logging.INFO)
