@@ -48,6 +48,7 @@ import msgspec
 from impl.consensus.spelling import Assignment
 from impl.consensus.storage.files import (
     DISK_FULL_ERRNOS,
+    NO_DESCRIPTOR_ERRNOS,
     DiskFull,
     StorageDamaged,
     StorageError,
@@ -408,16 +409,28 @@ def _rewrite(path: Path) -> None:
         file.xClose()
 
 
+def _was_emptied(wal: Path) -> bool:
+    """Return whether a write-ahead log is known to begin with the hole that an append leaves."""
+    try:
+        with wal.open("rb", buffering=0) as file:  # SQLite holds no lock on this one
+            return not any(file.read(4))
+    except OSError as error:
+        if error.errno in NO_DESCRIPTOR_ERRNOS:
+            return False
+        raise
+
+
 @contextmanager
 def _sqlite_errors(path: Path) -> Iterator[None]:
-    """Convert SQLite errors: a failure to open or read means corruption, a failed write not."""
+    """Convert SQLite errors: a missing file or a failed read means corruption, others do not."""
     try:
         yield
     except apsw.FullError as error:
         raise DiskFull(f"{path}: {error}") from error
     except apsw.Error as error:
         is_write_error = getattr(error, "extendedresult", 0) in _NOT_WRITTEN
-        kind = StorageError if is_write_error else StorageDamaged
+        is_barred = isinstance(error, apsw.CantOpenError) and path.is_file()  # as by ulimit -n
+        kind = StorageError if is_write_error or is_barred else StorageDamaged
         raise kind(f"{path} (with its -wal): {error}") from error
 
 
@@ -687,8 +700,7 @@ class Journal:
                 stat = path.stat()
                 size = min(stat.st_size, self._wal_bytes)
                 if self._has_appended and path.name.endswith("-wal"):
-                    with path.open("rb", buffering=0) as file:  # SQLite holds no lock on this one
-                        size *= any(file.read(4))  # if it was emptied, an append leaves a hole
+                    size = 0 if _was_emptied(path) else size
                 stamps[path] = stat.st_ino, stat.st_ctime_ns if path == self._path else size
         return stamps
 
