@@ -30,7 +30,8 @@ WORD_COST = 40
 _HARD_MAX_WORDS, _HARD_MAX_WORD_BYTES = (1 << 31) - 1, 512 << 20
 """Exceeding these limits closes the connection, as in Redis."""
 _is_plain_start = re.compile(rb"\*[1-9]\d{0,3}\r\n").match
-_has_large_header = re.compile(rb"\n[*~%>|]\d{5}").search
+_has_large_header = re.compile(rb"[*~%>|]\d{5,20}+\r").search
+"""A header need not follow a line end, since hiredis skips any two bytes after a string."""
 _HEADER_BYTES = 20
 _STAR, _DOLLAR = b"*$"
 
@@ -108,8 +109,8 @@ class Parser:
         is_complete = False
         try:
             reader.feed(data)
-            while (args := reader.gets()) is not False:
-                b"".join(args)  # raises unless it is a list of words
+            while type(args := reader.gets()) is list:  # a map would pass for a list of its keys
+                b"".join(args)  # raises unless all are words
                 if args:
                     commands.append(args)
                 if not reader.has_data():

@@ -5,13 +5,18 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from random import Random
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 import redis
 
+from impl.consensus.node.node import Node
 from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.pending import NotDone
+from impl.consensus.node.requests.writes import Writes
+from impl.store.data.revisions import Timeline
 from impl.store.data.store import KeyValueStore
+from impl.store.redis.execution.fair_scheduling import LargeWriteQueue
 from impl.store.redis.execution.pipeline import Pipeline
 from impl.store.redis.network.connection import ClientConnection
 from impl.store.redis.scripts.prepared_batches import PreparedBatch
@@ -114,6 +119,96 @@ class Errors(list):
 
     def __bool__(self):
         return False
+
+
+LARGE = f"SET large {'x' * 70_000}"
+SHARED = {
+    "submitting writes": (Writes, "add", "INCR count"),
+    "submitting reads": (Node, "read", "GET count"),
+    "checking a condition": (KeyValueStore, "decide", "SETRANGE text 5 x"),
+    "finding the watchers": (Timeline, "events_after", "XREAD BLOCK 0 STREAMS watch:count $"),
+}
+"""A method that works for many clients at once, and the command of each."""
+
+
+@pytest.mark.parametrize("role", [0, 1], ids=["leader", "follower"])
+@pytest.mark.parametrize("place", SHARED)
+def test_an_exception_in_shared_work_leaves_no_client_waiting(
+    place, role, run_scenario, contained_errors
+):
+    kind, name, command = SHARED[place]
+    method, raised = getattr(kind, name), []
+
+    async def scenario(operator, *_):
+        node = operator.by_role()[role]
+        clients = [await connect(node) for _ in range(5)]
+        raft, store = node.raft, node.state_machine
+        own = raft, raft._writes, store, store.timeline
+
+        def fail_once(self, *arguments, **named):
+            is_probe = name == "read" and "deadline" not in named
+            if not (raised or is_probe) and any(self is each for each in own):
+                raised.append(name)
+                raise ZeroDivisionError
+            return method(self, *arguments, **named)
+
+        def send():
+            for _, writer in clients:
+                writer.write(encoded(command))
+
+        if "XREAD" in command:
+            send()
+            await asyncio.sleep(0.1)
+        with patch.object(kind, name, fail_once), patch.object(operator.loop, "errors", Errors()):
+            if "XREAD" in command:
+                await node.ask("INCR", "count")
+            else:
+                send()
+            for reader, _ in clients:
+                with suppress(ConnectionResetError):
+                    await asyncio.wait_for(reader.readline(), 3)
+            assert take_errors(operator.loop, contained_errors)
+
+    run_scenario(scenario, max_value="100KB")
+
+
+def test_heartbeats_go_on_after_an_exception(run_scenario):
+    async def scenario(operator, *_):
+        compaction = operator.by_role()[0].raft._compaction
+        with (
+            patch.object(compaction, "compact_if_due", side_effect=ZeroDivisionError) as periodic,
+            patch.object(operator.loop, "errors", Errors()),
+        ):
+            await asyncio.sleep(1)
+        assert periodic.call_count > 10
+
+    run_scenario(scenario)
+
+
+def test_a_large_write_that_cannot_begin_ends_its_own_client(contained_errors):
+    queue, (first, faulty, last) = LargeWriteQueue(1), (Mock(), Mock(), Mock())
+    faulty.begin.side_effect = ZeroDivisionError
+    for client in first, faulty, last:
+        queue.take(client, 1, client.begin)
+    queue.end(first.begin, is_done=True)
+    assert [client.abort.called for client in (first, faulty, last)] == [False, True, False]
+    assert last.begin.called
+    contained_errors.clear()
+
+
+def test_hundreds_of_large_writes_are_answered_when_a_node_begins_to_refuse(run_scenario):
+    async def scenario(operator, *_):
+        leader, node, _ = operator.by_role()
+        clients = [await connect(node) for _ in range(300)]
+        operator.loop.cut.add((str(node), str(leader)))  # so that the writes queue
+        for _, writer in clients:
+            writer.write(encoded(LARGE))
+        await asyncio.sleep(0.2)
+        node.raft._refuse_all(NotDone("it was removed"))
+        for reader, _ in clients:
+            assert (await asyncio.wait_for(reader.readline(), 3)).startswith(b"-")
+
+    run_scenario(scenario)
 
 
 def test_an_exception_in_answering_one_follower_leaves_the_leader_running(

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import re
+from unittest.mock import Mock
 
 import pytest
 
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.command_actions import pack
+from impl.store.redis.watching.change_stream import Watchers
+from impl.store.redis.watching.tracking_table import TrackingTable
 from tests.impl.store.redis.watching.test_caches_and_watchers import Peer, invalidation
 
 
@@ -49,3 +54,26 @@ def test_info_counts_what_is_tracked(run_scenario) -> None:
         }
 
     run_scenario(scenario, 1)
+
+
+@pytest.mark.parametrize("kind", ["watchers", "caches"])
+def test_a_write_does_not_look_at_each_idle_prefix(kind) -> None:
+    class Prefix(bytes):
+        looks = 0
+
+        def __len__(self):
+            Prefix.looks += 1
+            return super().__len__()
+
+    store = KeyValueStore()
+    watchers, table = Watchers(store), TrackingTable(1 << 30, 0)
+    watchers.follow(table.on_changes)
+    for number in range(100):
+        prefix = Prefix(b"user:%d:" % number)
+        if kind == "watchers":
+            watchers.add(Mock(prefixes=[(0, prefix)]), pytest.fail)
+        else:
+            table.add(Mock(), [prefix])
+    Prefix.looks = 0
+    store.apply(1, [pack(("incr", b"other", 1))])
+    assert Prefix.looks == 0
