@@ -10,9 +10,10 @@ A waiter watches the one before it, so a release wakes only the first.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any, Protocol
 
 from impl.client.connection import Word
@@ -45,11 +46,42 @@ class _View:
     """The queue without the earlier requests that have ended."""
 
 
+class Lines:
+    """The waiters of one client. Only the first ``limit`` of a lock are *called*, and look at it.
+
+    The others have their places in the store's queue, but cost no read and no connection.
+    """
+
+    def __init__(self) -> None:
+        self._lines: dict[tuple[str, int], dict[str, asyncio.Event]] = {}
+
+    def join(self, request: LockRequest) -> asyncio.Event:
+        """Put a request at the end of its line, and return the event of its being called."""
+        self.leave(request)
+        line = self._lines.setdefault((request.name, request.limit), {})
+        called = line[request.holder] = asyncio.Event()
+        self.call(request, islice(line, request.limit))
+        return called
+
+    def leave(self, request: LockRequest) -> None:
+        line = self._lines.get((request.name, request.limit), {})
+        if line.pop(request.holder, None) and not line:
+            del self._lines[request.name, request.limit]
+        self.call(request, islice(line, request.limit))
+
+    def call(self, request: LockRequest, holders: Iterable[str]) -> None:
+        """Call those of some holders that are in the line of a request."""
+        line = self._lines.get((request.name, request.limit), {})
+        for holder in filter(line.__contains__, holders):
+            line[holder].set()
+
+
 class ClientLeases:
     """Acquires, renews and releases one lock at a time, as keys of the key-value store."""
 
-    def __init__(self, client: Store, place_s: float) -> None:
-        self._client, self._place_s = client, place_s
+    def __init__(self, client: Store, place_s: float, lines: Lines) -> None:
+        self._client, self._place_s, self._lines = client, place_s, lines
+        self._called = asyncio.Event()
         self._slot = ""
         """The key of the slot that was requested last, and so may be held."""
         self._awaited = ""
@@ -63,8 +95,12 @@ class ClientLeases:
         while True:
             if not self._is_queued:
                 await self._enqueue(request)
+            if not self._called.is_set():
+                return None
             view = await self._look(request)
+            self._lines.call(request, view.ahead)  # a retry may have changed their order
             if view.slots.get(self._slot) == _value(request):
+                self._lines.leave(request)
                 return await self._extend(request)
             if not view.is_waiting:  # it has lost its place
                 self._is_queued = False
@@ -77,6 +113,7 @@ class ClientLeases:
             free = [key for key, value in view.slots.items() if value is None]
             self._slot = free[len(view.ahead)]
             if (token := await self._enter(request, view)) is not None:
+                self._lines.leave(request)
                 return token
 
     async def _enqueue(self, request: LockRequest) -> None:
@@ -85,7 +122,7 @@ class ClientLeases:
             ("APPEND", _queue(request.name), _entry(request.holder, request.limit)),
             *_keep_queue(request.name, self._place_s),
         )
-        self._is_queued = True
+        self._is_queued, self._called, self._awaited = True, self._lines.join(request), ""
 
     async def _look(self, request: LockRequest) -> _View:
         self._position = str(await self._client.read("REVISION"))
@@ -145,6 +182,7 @@ class ClientLeases:
         return not self._client.is_closed and await self._extend(request) is not None
 
     async def release(self, request: LockRequest) -> None:
+        self._lines.leave(request)
         await self._write(
             ("DELEX", self._slot or f"lock:{request.name}:0", "IFEQ", _value(request)),
             ("DEL", _place(request.holder)),
@@ -159,6 +197,9 @@ class ClientLeases:
         await self._write(*commands)
 
     async def wait(self, request: LockRequest) -> None:
+        if not self._awaited or not self._called.is_set():
+            await self._called.wait()
+            return
         changes = self._client.watch(self._awaited, self._position)
         with suppress(TimeoutError, ClientError):  # the caller then checks the lock again
             async with asyncio.timeout(2 * self._place_s), aclosing(changes):

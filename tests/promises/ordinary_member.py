@@ -9,6 +9,7 @@ import logging
 import sys
 from collections import Counter
 from dataclasses import dataclass, field
+from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -99,6 +100,11 @@ class Shop(Queue[Point | Size | Job]):
     @command
     def buy(self, discounts: dict[str, int] = Counter()) -> int:  # noqa: B006
         return self.note(10 - discounts["tea"])
+
+    @command
+    def pay(self, fee: Decimal = 0, times: int = 1) -> int:
+        self.note(type(fee).__name__)  # up to 0.9 and in 0.11, it arrives as a Decimal
+        return int(fee * times)
 
 
 def main(_: str, number: str, directory: str, *ports: str) -> None:

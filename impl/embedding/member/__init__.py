@@ -8,5 +8,6 @@
 ``guarded_machine``     that state machine for a ``Replica``
 ``environment``         the context in which the user's code runs
 ``checksums``           comparing the copies while they run
+``replay_check``        comparing a replay of the log with its first run
 ``live_backup``         saving the state while the member runs
 """

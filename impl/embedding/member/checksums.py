@@ -6,24 +6,20 @@ peers in its offer. So the comparison changes nothing that is replicated. A memb
 difference, and of no majority for its own copy, is in *dispute*: it answers nothing until further
 members decide.
 
-The last checksum on which a majority agreed is kept in a file. A restart that replays the log to
-another state, as after the code of a command was changed, is detected even by a single member.
+The last checksum on which a majority agreed is stored; see ``replay_check``.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from functools import partial
-from pathlib import Path
-
-import msgspec
 
 from impl.consensus.member import Member
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.transport.wire import Checksum
 from impl.embedding.member.base_state_machine import CHECK_TIME, Application, Digest
+from impl.embedding.member.replay_check import ReplayCheck, differing, names_of
 from spec.events import ClientRequest
 from spec.log import last_index
 from spec.recovery.identity import numbers_in
@@ -31,7 +27,6 @@ from spec.state import ServerId
 
 log = logging.getLogger("impl.embedding.checksums")
 
-FILE = "checksum"
 INTERVAL_S = 1.0
 """The shortest time between two checks."""
 IDLE_INTERVAL_S = 60.0
@@ -40,7 +35,6 @@ PAUSE_FACTOR = 50
 """Checks are this many times further apart than one takes."""
 KEPT = 3
 """How many checksums a member offers, for peers that lag."""
-RESULTS = "results"
 
 
 class DivergenceDetector:
@@ -51,9 +45,8 @@ class DivergenceDetector:
     ) -> None:
         self._member, self._node, self._application = member, member.node, application
         self._on_diverged = on_diverged
-        self._path = member.settings.data_dir / FILE
-        self._stored = _load(self._path)
-        self.agreed_index = self._stored.index if self._stored else 0
+        self.replay = ReplayCheck(member.settings.data_dir, application, on_diverged)
+        self.agreed_index = self.replay.state_index
         """The last check at which this copy was that of a majority."""
         self.saving = 0
         self.warning = ""
@@ -67,6 +60,7 @@ class DivergenceDetector:
         """What the peers offered at the last comparison."""
         self._previous = self._asked_index = 0
         self._finished_at, self._took_s = -float("inf"), 0.0
+        application.on_called = self.replay.record_results
         application.on_check = self._on_check
         member.admission.checksums = ()
         member.admission.on_offer_received = self._on_offer
@@ -117,14 +111,12 @@ class DivergenceDetector:
         This is skipped if such entries come in a burst, as when the log is replayed.
         """
         application, index = self._application, self._node.applied_index + 1
-        parts = {}
-        if application.results is not None:
-            parts[f"{RESULTS}:{self._previous}:{application.version}"] = application.results
+        parts = application.result_checksums
         is_growing = application.may_have_overflowed
         self._previous = index
         application.checked(index)
         is_rested = self._node.clock.now() - self._finished_at >= self._took_s * PAUSE_FACTOR / 10
-        if is_rested or is_growing or (self._stored and self._stored.index == index):
+        if is_rested or is_growing or index == self.replay.state_index:
             application.freeze_for(self._compute(index, parts))
 
     def _compute(self, index: int, parts: dict[str, int]) -> Iterator[int]:
@@ -137,22 +129,12 @@ class DivergenceDetector:
         self._record(Checksum(index, digest.checksums))
 
     def _record(self, own: Checksum) -> None:
-        stored = self._stored
-        if stored and stored.index == own.index and (parts := self._binding(_differ(own, stored))):
-            self._on_diverged(
-                f"replaying the log up to entry {own.index} does not reproduce the {_list(parts)} "
-                "from before the restart: a command or a default has changed, or is not "
-                f"deterministic; run the previous code, or delete {self._path} to accept the new "
-                "state"
-            )
+        if not self.replay.check_state(own):
             return
         self._own = dict([*self._own.items(), (own.index, (own, {}))][-KEPT:])
         self._member.admission.checksums = tuple(checksum for checksum, _ in self._own.values())
         self._member.peers.offer_changes()
         self._compare()
-
-    def _binding(self, parts: list[str]) -> list[str]:
-        return [p for p in parts if p.startswith(RESULTS) == self._application.RESULTS_ARE_BINDING]
 
     def _compare(self) -> None:
         if self._node.refusal is not None:
@@ -164,8 +146,10 @@ class DivergenceDetector:
                 for theirs in checksums:
                     if theirs.index == own.index:
                         peers[peer] = theirs
-            differences = {peer: _differ(own, theirs) for peer, theirs in peers.items()}
-            others = {p: parts for p in peers if (parts := self._binding(differences[p]))}
+            differences = {peer: differing(own, theirs) for peer, theirs in peers.items()}
+            others = {
+                p: parts for p in peers if (parts := self._application.binding(differences[p]))
+            }
             if others and 2 * len(others) >= size:
                 self._on_diverged(self._explain(own, others))
                 return
@@ -183,8 +167,8 @@ class DivergenceDetector:
 
     def _log(self, own: Checksum, differences: dict[ServerId, list[str]]) -> None:
         for peer, parts in differences.items():
-            if parts and (peer, _list(parts)) not in self._logged:
-                self._logged.add((peer, _list(parts)))
+            if parts and (peer, names_of(parts)) not in self._logged:
+                self._logged.add((peer, names_of(parts)))
                 self.warning = self._explain(own, {peer: parts})
                 log.error("%s", self.warning)
 
@@ -193,13 +177,15 @@ class DivergenceDetector:
         if own.index > self.agreed_index:
             self.agreed_index = own.index
             self.saving += 1
-            self._member.files.write_in_background(partial(_save, self._path, own), self._on_saved)
+            self._member.files.write_in_background(
+                partial(self.replay.save_state, own), self._on_saved
+            )
 
     def _on_saved(self, _: bool) -> None:
         self.saving -= 1
 
     def _explain(self, own: Checksum, others: dict[ServerId, list[str]]) -> str:
-        parts = _list([part for differing in others.values() for part in differing])
+        parts = names_of([part for each in others.values() for part in each])
         peers = " and ".join(f"n{peer}" for peer in sorted(others))
         after = self.agreed_index if self.agreed_index < own.index else 0
         commands = self._application.suspects(after)
@@ -207,32 +193,3 @@ class DivergenceDetector:
             f"the copy of n{self._member.settings.member} has diverged from {peers} in its {parts}"
             f", in log entries {after + 1} to {own.index}{commands and f' (commands: {commands})'}"
         )
-
-
-def _differ(own: Checksum, theirs: Checksum) -> list[str]:
-    """Return the names of the parts of the state, such as fields, whose two checksums differ.
-
-    Only parts that both have are compared. In a part's name, a version follows the colon.
-    """
-    return [name for name, value in own.parts.items() if theirs.parts.get(name, value) != value]
-
-
-def _list(parts: list[str]) -> str:
-    return ", ".join(sorted({part.partition(":")[0] for part in parts}))
-
-
-def _save(path: Path, checksum: Checksum) -> None:
-    """Store the last state checksum on which the members agreed, to compare after a restart.
-
-    It is not fsynced: losing it only skips one comparison.
-    """
-    with suppress(OSError):
-        path.with_suffix(".new").write_bytes(msgspec.json.encode(checksum))
-        path.with_suffix(".new").rename(path)
-
-
-def _load(path: Path) -> Checksum | None:
-    try:
-        return msgspec.json.decode(path.read_bytes(), type=Checksum)
-    except (OSError, ValueError, msgspec.DecodeError):
-        return None

@@ -1,12 +1,15 @@
-"""The snapshot of a replicated dataclass: a MessagePack array of a head and a map of the fields."""
+"""The snapshot of a replicated dataclass: a MessagePack array of a head and a map of the fields.
+
+The map ends with the ``identities``. Earlier snapshots lack those, and release 0.11 ignores them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator, Mapping
 from typing import Any
 
 import msgspec
-from msgspec.msgpack import Decoder, encode
+from msgspec.msgpack import Decoder, decode, encode
 
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
@@ -14,11 +17,14 @@ from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.member.base_state_machine import SLICE_BYTES
+from impl.embedding.objects.identities import Identities, Restoration, Search, can_keep
 from impl.embedding.objects.internal_state import Coordination
 from impl.embedding.objects.kept_replies import BySerial
 
 FORMAT_2 = "(of a later release of checked_raft)"
 """Listed as a changed field, it makes a reader of format 1 stop, and completes its message."""
+IDENTITIES = ".identities"
+"""A key that no field has."""
 
 
 class Head(msgspec.Struct):
@@ -32,6 +38,8 @@ class Head(msgspec.Struct):
     replies: dict[int, BySerial] = {}
     types: str = ""
     """The ``Schema.types`` of the writer."""
+    results: tuple[str, int, int] | None = None
+    """The version of the class, the last check, and the checksum of the results since then."""
 
 
 Fields = dict[str, msgspec.Raw]
@@ -44,15 +52,49 @@ def write(schema: Schema, state: object, head: Head) -> Generator[bytes, None, N
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
     head.changed.append(FORMAT_2)
-    chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields)))
-    for name in schema.fields:
+    chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields) + 1))
+    for name, pieces in entries(schema, state):
         chunk += encode(name)
-        for piece in schema.pieces(state, name, Packing()):
+        for piece in pieces:
             chunk += piece
             if len(chunk) >= SLICE_BYTES or piece == PAUSE:
                 yield bytes(chunk)
                 chunk.clear()
     yield bytes(chunk)
+
+
+def entries(schema: Schema, state: object) -> Iterator[tuple[str, Iterator[bytes]]]:
+    """Yield each key of the map with the pieces of its value, which must be read at once."""
+    packings = {name: Packing() for name in schema.fields}
+    for name, packing in packings.items():
+        yield name, schema.pieces(state, name, packing)
+        check_conversions(schema, name, packing)
+    yield IDENTITIES, _identities(schema, state, packings)
+
+
+def check_conversions(schema: Schema, name: str, packing: Packing) -> None:
+    """Raise ``TypeError`` if the encoding of a field has lost the class of a value."""
+    if lost := sorted(kind.__name__ for kind in packing.converted if not can_keep(kind)):
+        raise TypeError(
+            f"a snapshot cannot keep {schema.name}.{name}: it has a {' and a '.join(lost)}, which "
+            "would come back as the declared type; convert it in a command, and where it is stored"
+        )
+
+
+def _identities(schema: Schema, state: object, packings: dict[str, Packing]) -> Iterator[bytes]:
+    converted = frozenset[type]().union(*(packing.converted for packing in packings.values()))
+    flat = [name for name in schema.flat_fields if not packings[name].converted]
+    search = Search(flat, converted)
+    for _ in search.run(state):
+        yield PAUSE
+    for name in sorted(search.shared_below_own_code()):
+        if packings[name].has_derived:
+            raise TypeError(
+                f"a snapshot cannot keep {schema.name}.{name}: it shares an object with another "
+                "place, and has attributes that __post_init__ derives, perhaps from that object; "
+                "declare those as fields, or store a copy"
+            )
+    yield encode(search.found)
 
 
 def read(schema: Schema, head: Head, fields: Fields) -> Generator[None, None, Any]:
@@ -62,6 +104,13 @@ def read(schema: Schema, head: Head, fields: Fields) -> Generator[None, None, An
             raise LookupError(
                 f"the snapshot has data in the field {name}, which {schema.name} lacks"
             )
+    return (yield from decoded(schema, fields))
+
+
+def decoded(
+    schema: Schema, fields: Mapping[str, msgspec.Raw | bytes]
+) -> Generator[None, None, Any]:
+    """Return the object of a snapshot's map, in steps."""
     state = schema.kind()
     for name in filter(fields.__contains__, schema.fields):
         try:
@@ -72,4 +121,6 @@ def read(schema: Schema, head: Head, fields: Fields) -> Generator[None, None, An
                 f"{schema.name}.{name} had another type when the snapshot was taken "
                 f"({error.reason}): run that version"
             ) from None
+    if IDENTITIES in fields:
+        yield from Restoration(state, decode(fields[IDENTITIES], type=Identities)).run()
     return state

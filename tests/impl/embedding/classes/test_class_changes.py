@@ -203,7 +203,8 @@ def test_a_changed_nested_default_that_changes_the_state_stops_a_single_member()
     with Simulation(old, members=1, strict=False, snapshot_entries=100) as cluster:
         cluster.call(old.make)
         cluster.wait(2)
-        deploy(cluster, new, 1)
+        cluster._nodes[1].kill()
+        cluster.start(1, new)
         with pytest.raises(AssertionError, match="a command or a default has changed"):
             cluster.wait(5)
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import settings
 
 from checked_raft import command
-from checked_raft.testing import Simulation, state_machine
+from checked_raft.testing import state_machine
 from impl.embedding.classes import versions
-from impl.embedding.classes.commands import GENERAL
+from impl.embedding.classes.commands import GENERAL, OWN_DEFAULTS
 from impl.embedding.classes.schema import Schema
 from impl.embedding.codec.hints import codec_of
 from impl.errors import Unavailable
@@ -34,10 +34,6 @@ def board_class():
             self.cards[card] = tags
 
         @command
-        def add_sloppily(self, card: str, rank: int = None, *, tags: list[str] = []) -> None:  # noqa: B006, RUF013
-            self.cards[card] = tags if rank is None else [*tags, str(rank)]
-
-        @command
         def tag(self, card: str, tag: str) -> None:
             self.cards[card].append(tag)
 
@@ -51,73 +47,17 @@ def state_after(schema, calls):
     return state
 
 
-def calls_of_board(schema, name="add"):
-    add, tag = schema.commands[name], schema.commands["tag"]
-    return [add.encode(("a",), {}), tag.encode(("a", "urgent"), {}), add.encode(("b",), {})]
-
-
-@pytest.mark.parametrize("name", ["add", "add_sloppily"])
-def test_each_call_gets_its_own_copy_of_a_mutable_default(name):
-    board = board_class()
-    with Simulation(board, members=1) as cluster:
-        cluster.call(getattr(board, name), "a")
-        cluster.call(board.tag, "a", "urgent")
-        cluster.run(1, lambda own: own.compact())
-        cluster.call(getattr(board, name), "b")
-        cluster.stop(1)
-        cluster.start(1)
-        assert cluster.read(lambda it: it.cards) == {"a": ["urgent"], "b": []}
-
-
-def test_calls_that_release_0_8_has_logged_still_share_the_default():
-    schema = Schema(board_class())
-    calls = [
-        ("add", GENERAL, b"\x91\xa1a"),
-        calls_of_board(schema)[1],
-        ("add", GENERAL, b"\x91\xa1b"),
-    ]
-    assert state_after(schema, calls).cards == {"a": ["urgent"], "b": ["urgent"]}
-    assert state_after(schema, calls_of_board(schema)).cards == {"a": ["urgent"], "b": []}
+@pytest.mark.parametrize(
+    ("form", "rest", "tags"),
+    [(GENERAL, b"", ["urgent"]), (OWN_DEFAULTS - 1, b"\x90", [])],
+    ids=["shared by 0.8", "copied by 0.9 to 0.11"],
+)
+def test_logged_calls_get_a_mutable_default_as_they_did(form, rest, tags):
+    schema, length = Schema(board_class()), b"\x92" if rest else b"\x91"
+    a, b = (("add", form, length + card + rest) for card in (b"\xa1a", b"\xa1b"))
+    calls = [a, schema.commands["tag"].encode(("a", "urgent"), {}), b]
+    assert state_after(schema, calls).cards == {"a": ["urgent"], "b": tags}
     assert Schema(schema.kind).types == schema.types
-
-
-def test_release_0_8_which_ignores_the_form_reaches_the_same_state():
-    schema = Schema(board_class())
-    calls = [(name, GENERAL, data) for name, _, data in calls_of_board(schema)]
-    assert state_after(schema, calls).cards == {"a": ["urgent"], "b": []}
-
-
-def test_a_sentinel_keeps_its_identity_and_a_table_may_be_filled_after_the_class():
-    missing, table = object(), {}
-
-    @dataclass
-    class Shop:
-        seen: list[bool] = field(default_factory=list)
-
-        @command
-        def look(self, note: str | None = missing, prices: dict[str, int] = table) -> None:
-            self.seen += [note is missing, prices == {"tea": 1}]
-
-    table["tea"] = 1
-    schema = Schema(Shop)
-    assert state_after(schema, [schema.commands["look"].encode((), {})]).seen == [True, True]
-
-
-def test_a_version_without_the_parameter_reads_a_call_that_omits_it():
-    @dataclass
-    class Board:
-        cards: dict[str, list[str]] = field(default_factory=dict)
-
-        @command
-        def add(self, card: str) -> None:
-            self.cards[card] = []
-
-    old, new = Schema(Board), Schema(board_class())
-    call = new.commands["add"].encode(("a",), {})
-    assert state_after(old, [call]).cards == {"a": []}
-    peers = {2: versions.announcement_of(old, [])}
-    _, _, data = versions.readable_by_all(new.commands["add"], call, peers)
-    assert old.commands["add"].decode(GENERAL, data) == ("a",)
 
 
 class Size(enum.Enum):
@@ -220,9 +160,9 @@ def test_a_job_waits_for_the_members_that_take_the_variable_for_any():
     base = queue_class()
     put = Schema(subclass_of(base[list[Job]])).commands["put"]
     peers = {2: versions.announcement_of(Schema(subclass_of(base)), [])}
-    assert versions.readable_by_all(put, put.encode(([],), {}), peers)
+    versions.check_readable_by_all(put, put.encode(([],), {}), peers)
     with pytest.raises(Unavailable):
-        versions.readable_by_all(put, put.encode(([Job(1)],), {}), peers)
+        versions.check_readable_by_all(put, put.encode(([Job(1)],), {}), peers)
 
 
 @pytest.mark.parametrize(

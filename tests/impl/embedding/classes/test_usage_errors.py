@@ -7,11 +7,10 @@ import logging
 import os
 import random
 import time
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, field, fields, make_dataclass
 from datetime import datetime
 from decimal import Decimal
-from http import HTTPStatus
 from itertools import count
 from typing import Any
 from uuid import uuid4
@@ -172,11 +171,7 @@ class Flawed:
 
     @command
     def convert(self) -> None:
-        self.values["status"] = HTTPStatus.OK
-
-    @command
-    def alias(self) -> None:
-        self.values["a"] = self.values["b"] = []
+        self.values["status"] = Counter()
 
     @command
     def logs(self) -> None:
@@ -196,8 +191,7 @@ class Flawed:
         (Flawed.attribute, "would lose Flawed.total"),
         (Flawed.nested, r"cannot keep Flawed.orders\[0\].is_paid"),
         (Flawed.pair, r"Flawed.values\['pair'\]: a set would not come back"),
-        (Flawed.convert, "Flawed.values has a value of the class HTTPStatus"),
-        (Flawed.alias, "are one object"),
+        (Flawed.convert, "cannot keep Flawed.values: it has a Counter"),
     ],
 )
 def test_simulation_reports_each_kind_of_flawed_command(method, text):

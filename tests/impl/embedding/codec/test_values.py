@@ -103,7 +103,7 @@ def test_arguments_results_and_restored_values_are_identical():
             cluster.call(Store.put, nested(1000))
 
 
-def test_a_converted_value_in_the_state_is_saved_with_one_warning():
+def test_an_argument_is_converted_and_a_stored_value_keeps_its_class():
     @dataclass
     class Board:
         states: list[str] = field(default_factory=list)
@@ -117,9 +117,8 @@ def test_a_converted_value_in_the_state_is_saved_with_one_warning():
         for _ in range(2):
             assert cluster.call(Board.add, Colour.red)
             cluster.run(1, lambda board: board.compact())
-        assert cluster._nodes[1].logged().count("Board.states has a value of the class Colour") == 1
         restart_from_snapshot(cluster, 1)
-        assert picture(cluster.read(lambda board: board.states)) == picture(["red", "green"] * 2)
+        assert picture(cluster.read(lambda it: it.states)) == picture(["red", Colour.green] * 2)
 
 
 def test_an_argument_that_is_no_longer_valid_stops_no_member():
@@ -186,20 +185,23 @@ def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
 def format_1(monkeypatch):
     """Make members log their calls as release 0.4 did."""
 
-    def as_in_0_4(command, call, peers):
+    async def as_in_0_4(self, command, call, brief):
         args = command.arguments_in(*call[1:])
         return command.name, len(args), msgspec.msgpack.encode(args)
 
     monkeypatch.setattr(versions, "is_same_everywhere", lambda *_: False)
-    monkeypatch.setattr(versions, "readable_by_all", as_in_0_4)
+    monkeypatch.setattr("impl.embedding.replicated.Replicated._readable", as_in_0_4)
 
 
 def test_a_rollback_drops_no_field_from_an_entry_of_format_1(format_1):
     old, new = till_version(1), till_version(2)
     with Simulation(new, snapshot_entries=100) as cluster:
         cluster.call(new.sell, new.SALE(new.CURRENCY.EUR, "gift"))
-        with pytest.raises(AssertionError, match="data in the field note, which Sale lacks"):
-            deploy(cluster, old, 1, 2)
+        cluster.wait(1)
+        cluster.crash(1)
+        with pytest.raises(AssertionError, match="data in the field note, which Sale lacks"):  # noqa: PT012
+            cluster.start(1, old)
+            cluster.wait(5)
 
 
 # --- Exceptions ---------------------------------------------------------------------------------

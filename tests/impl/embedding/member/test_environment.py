@@ -153,7 +153,7 @@ def test_a_command_that_runs_out_of_stack_is_logged_also_when_it_is_replayed(mon
         cluster.crash(1)
         cluster.start(1)
         cluster.wait(2)
-        assert "compact()" in logged.pop()
+        assert "has reached the recursion limit" in logged.pop()
 
 
 def test_a_replica_that_runs_out_of_stack_is_logged(caplog):

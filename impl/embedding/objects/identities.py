@@ -1,0 +1,321 @@
+"""What a snapshot keeps of an object besides its values, which the codec encodes as a tree.
+
+* An object that is in several places is one object after a restore.
+* A sentinel, such as ``UNSET = Unset()``, is that constant of its module again.
+* A value that the codec converts, such as an ``int`` in a ``Decimal`` field, gets its class back.
+
+A *place* is a part of the value at an earlier place: a field by its name, or an item by its
+position, which is negative for the key of a dict. Place 0 is the object itself.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from enum import Enum
+from functools import cache
+from itertools import chain, compress, count, islice, repeat
+from operator import attrgetter, is_, ne, neg, not_
+from typing import Any
+
+import msgspec
+
+from impl.embedding.classes.defaults import is_constant
+from impl.embedding.codec.base import Unreadable
+from impl.embedding.codec.comparison import is_identical
+from impl.embedding.codec.exceptions import loaded_class
+
+Step = int | str
+STEP_PARTS = 10_000
+"""How many parts are handled between two pauses."""
+MISSING: Any = object()
+"""The value at a place that this version of the class lacks."""
+
+
+class Identities(msgspec.Struct, omit_defaults=True):
+    """The stored form. It has only the places that it needs."""
+
+    owners: list[int] = []
+    steps: list[Step] = []
+    """For each place from 1 on: the place of its owner, and which part of that it is."""
+    shared: list[int] = []
+    firsts: list[int] = []
+    """The places whose object is also at an earlier place, and for each of them the earliest."""
+    constants: dict[int, str] = {}
+    """The places of sentinels, each with its name."""
+    classes: dict[str, list[int]] = {}
+    """The places of the values that may have been converted, by the name of their own class."""
+
+
+def can_keep(kind: type) -> bool:
+    """Return whether a converted value of this class can be restored as it was."""
+    if kind in (bool, int, float, str, tuple):
+        return True
+    return issubclass(kind, Enum) or (issubclass(kind, tuple) and hasattr(kind, "_fields"))
+
+
+# --- Finding ------------------------------------------------------------------------------------
+
+
+class Search:
+    """One walk over an object.
+
+    It handles the values of a class in batches, with built-in functions. A loop over single values
+    would take as long as their encoding.
+    """
+
+    def __init__(self, flat: Collection[str], converted: Collection[type]) -> None:
+        """Skip the items of the ``flat`` fields, and note the values of ``converted`` classes."""
+        self._flat, self._converted = flat, converted
+        self._values: list[Any] = []
+        self._owners: list[int] = []
+        self._steps: list[Step] = []
+        """By place: its value, the place of its owner, and which part of that it is."""
+        self._pending: deque[tuple[type, range]] = deque()
+        """The places to visit, in their order, with the class of their values."""
+        self._first_place: dict[int, int] = {}
+        """By the ``id`` of a value."""
+        self._constants_of: Callable[[type], dict[str, Any]] = cache(_constants_of)
+        self._noted = Identities()
+        """The findings, by the numbers of all places."""
+        self.found = Identities()
+        """The findings, after the search."""
+
+    def run(self, state: object) -> Iterator[None]:
+        """Find what the codec would lose of an object, and yield between the steps."""
+        self._add([state], [0], [""])
+        work = 0
+        while self._pending:
+            kind, places = self._pending.popleft()
+            while self._pending and self._pending[0][0] is kind and len(places) < STEP_PARTS:
+                places = range(places.start, self._pending.popleft()[1].stop)
+            if len(places) > STEP_PARTS:
+                self._pending.appendleft((kind, places[STEP_PARTS:]))
+            for size in self._visit(kind, places[:STEP_PARTS]):
+                if (work := work + size + 50) > STEP_PARTS:
+                    work = 0
+                    yield
+        yield from self._renumber()
+
+    def _visit(self, kind: type, batch: range) -> Iterator[int]:
+        """Note the identities at some places, and add their parts. Yield amounts of work."""
+        if kind in self._converted:
+            self._noted.classes.setdefault(_name_of(kind), []).extend(batch)
+        if not _has_parts(kind):
+            return
+        # A tuple cannot change, and a restore may have to build it again: only its items count.
+        places = batch if issubclass(kind, tuple) else self._first_of(kind, batch)
+        if self._owners[batch.start] == 0:  # the fields of the object have the first places
+            places = [p for p in places if self._owners[p] or self._steps[p] not in self._flat]
+        values = [*map(self._values.__getitem__, places)]
+        names = _fields_of(kind)
+        for name in names or ():
+            self._add([*map(attrgetter(name), values)], places, repeat(name))
+            yield len(values)
+        if issubclass(kind, dict):
+            yield from self._add_items(places, values, dict.values)
+            yield from self._add_items(places, values, dict.keys, are_keys=True)
+        elif names is None:
+            yield from self._add_items(places, values, iter)
+
+    def _first_of(self, kind: type, batch: range) -> Sequence[int]:
+        """Return the places whose object is at no earlier place, and note the others."""
+        ids = map(id, self._values[batch.start : batch.stop])
+        firsts = [*map(self._first_place.setdefault, ids, batch)]
+        for name, constant in self._constants_of(kind).items():
+            if (place := self._first_place.get(id(constant))) is not None:
+                self._noted.constants[place] = name
+        if not any(is_later := [*map(ne, firsts, batch)]):
+            return batch
+        self._noted.shared += compress(batch, is_later)
+        self._noted.firsts += compress(firsts, is_later)
+        return [*compress(batch, map(not_, is_later))]
+
+    def _add_items(
+        self,
+        places: Sequence[int],
+        containers: list[Any],
+        items_of: Callable[[Any], Iterable[Any]],
+        *,
+        are_keys: bool = False,
+    ) -> Iterator[int]:
+        sizes = [*map(len, containers)]
+        items = chain.from_iterable(map(items_of, containers))
+        owners = chain.from_iterable(map(repeat, places, sizes))
+        positions = map(range, map(neg, sizes), repeat(0)) if are_keys else map(range, sizes)
+        steps = chain.from_iterable(positions)
+        skipped = 0
+        while batch := [*islice(items, STEP_PARTS)]:
+            if self._needed_among(batch):
+                end = skipped + len(batch)
+                self._add(batch, [*islice(owners, skipped, end)], [*islice(steps, skipped, end)])
+                skipped = 0
+            else:
+                skipped += len(batch)
+            yield len(batch)
+
+    def _needed_among(self, values: list[Any]) -> list[type]:
+        """Return the classes of those values that need a place."""
+        kinds = dict.fromkeys(map(type, values))
+        return [kind for kind in kinds if _has_parts(kind) or kind in self._converted]
+
+    def _add(self, values: list[Any], owners: Iterable[int], steps: Iterable[Step]) -> None:
+        """Give places to the values that need one, class by class."""
+        for kind in self._needed_among(values):
+            is_chosen = [*map(is_, map(type, values), repeat(kind))]
+            start = len(self._values)
+            self._values += compress(values, is_chosen)
+            self._owners += compress(owners, is_chosen)
+            self._steps += compress(steps, is_chosen)
+            self._pending.append((kind, range(start, len(self._values))))
+
+    def _renumber(self) -> Iterator[None]:
+        """Keep only the places of the findings, and the owners of those."""
+        noted, stored = self._noted, self.found
+        further = {*noted.shared, *noted.firsts}.union(noted.constants, *noted.classes.values())
+        wanted = {0}
+        while further:
+            wanted |= further
+            further = {*map(self._owners.__getitem__, further)} - wanted
+            yield
+        places = sorted(wanted)
+        number = dict(zip(places, count())).__getitem__
+        yield
+        stored.owners = [*map(number, map(self._owners.__getitem__, places[1:]))]
+        stored.steps = [*map(self._steps.__getitem__, places[1:])]
+        yield
+        stored.shared, stored.firsts = [*map(number, noted.shared)], [*map(number, noted.firsts)]
+        stored.constants = {number(place): name for place, name in noted.constants.items()}
+        stored.classes = {name: [*map(number, each)] for name, each in noted.classes.items()}
+
+    def shared_below_own_code(self) -> set[str]:
+        """Return the fields in which a ``__post_init__`` would see a copy of a shared object."""
+        fields = set()
+        for place in {*map(self._owners.__getitem__, self._noted.shared)}:
+            runs_code, field = False, ""
+            while place:
+                runs_code |= hasattr(self._values[place], "__post_init__")
+                field, place = str(self._steps[place]), self._owners[place]
+            if runs_code:
+                fields.add(field)
+        return fields
+
+
+@cache
+def _fields_of(kind: type) -> Sequence[str] | None:
+    """Return the names of the fields of a record's class; ``None`` for any other class."""
+    if issubclass(kind, Enum):
+        return None
+    if dataclasses.is_dataclass(kind):
+        return [field.name for field in dataclasses.fields(kind)]
+    if hasattr(kind, "__attrs_attrs__"):
+        return [attribute.name for attribute in kind.__attrs_attrs__]
+    return kind.__struct_fields__ if issubclass(kind, msgspec.Struct) else None
+
+
+@cache
+def _has_parts(kind: type) -> bool:
+    is_container = issubclass(kind, list | tuple | dict) and not issubclass(kind, Enum)
+    return is_container or _fields_of(kind) is not None
+
+
+def _constants_of(kind: type) -> dict[str, Any]:
+    """Return the unchangeable instances of a class that it or its module has a name for."""
+    module = sys.modules.get(kind.__module__)
+    named = getattr(module, "__dict__", {}) | dict(vars(kind))
+    return {name: each for name, each in named.items() if type(each) is kind and is_constant(each)}
+
+
+def _name_of(kind: type) -> str:
+    return f"{kind.__module__} {kind.__qualname__}"
+
+
+def _class_named(name: str) -> type | None:
+    module, qualified = name.split()
+    for base in (object,) if module == "builtins" else (Enum, tuple):
+        with suppress(Unreadable):
+            return loaded_class(module, qualified, base)
+    return None
+
+
+# --- Restoring ----------------------------------------------------------------------------------
+
+
+class Restoration:
+    """Applies stored identities to a decoded object, which may be of another version."""
+
+    def __init__(self, state: object, stored: Identities) -> None:
+        self._stored = stored
+        self._owners, self._steps = [0, *stored.owners], ["", *stored.steps]
+        self._values: list[Any] = [state]
+        self._dicts: dict[int, list[Any]] = {}
+        """The values and then the keys of the dicts on the way, by place."""
+
+    def run(self) -> Iterator[None]:
+        """Change the object in place."""
+        stored, values = self._stored, self._values
+        first_of = dict(zip(stored.shared, stored.firsts, strict=True))
+        classes: dict[int, type | None] = {}
+        for name, places in stored.classes.items():
+            classes |= dict.fromkeys(places, _class_named(name))
+        constants_of: Callable[[type], dict[str, Any]] = cache(_constants_of)
+        for place in range(1, len(self._owners)):
+            if not place % STEP_PARTS:
+                yield
+            values.append(value := self._get(place))
+            if value is MISSING:
+                continue
+            if (first := first_of.get(place)) is not None:
+                if values[first] is MISSING:
+                    values[first] = value
+                self._put(place, values[first])
+            elif (name := stored.constants.get(place, "")) and is_identical(
+                constant := constants_of(type(value)).get(name), value
+            ):
+                self._put(place, constant)
+            elif (kind := classes.get(place)) not in (None, type(value)):
+                self._put(place, _recast(value, kind))
+        for place, parts in self._dicts.items():
+            size = len(owner := values[place])
+            owner.clear()
+            owner.update(zip(parts[size:], parts, strict=False))
+
+    def _get(self, place: int) -> Any:
+        step, owner = self._steps[place], self._values[at := self._owners[place]]
+        if isinstance(step, str):
+            return getattr(owner, step, MISSING)
+        if isinstance(owner, dict):
+            if at not in self._dicts:
+                self._dicts[at] = [*owner.values(), *owner]
+            owner = self._dicts[at]
+        return owner[step] if isinstance(owner, list | tuple) and step < len(owner) else MISSING
+
+    def _put(self, place: int, value: object) -> None:
+        step, owner = self._steps[place], self._values[at := self._owners[place]]
+        self._values[place] = value
+        if isinstance(step, int):
+            if isinstance(owner, tuple):
+                items = (*owner[:step], value, *owner[step + 1 :])
+                self._put(at, tuple.__new__(type(owner), items))
+            else:
+                self._dicts.get(at, owner)[step] = value
+        elif isinstance(owner, msgspec.Struct):
+            msgspec.structs.force_setattr(owner, step, value)
+        else:
+            object.__setattr__(owner, step, value)
+
+
+def _recast(value: Any, kind: Any) -> Any:
+    """Return the equal value of another class; the value itself if that class has none any more."""
+    with suppress(TypeError, ValueError):
+        if issubclass(kind, tuple):
+            is_complete = len(getattr(kind, "_fields", value)) == len(value)
+            own = tuple.__new__(kind, value) if is_complete else None
+        else:
+            own = kind(value.value if isinstance(value, Enum) else value)
+        if own == value:
+            return own
+    return value
