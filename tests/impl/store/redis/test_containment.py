@@ -190,7 +190,7 @@ def test_a_large_write_that_cannot_begin_ends_its_own_client(contained_errors):
     faulty.begin.side_effect = ZeroDivisionError
     for client in first, faulty, last:
         queue.take(client, 1, client.begin)
-    queue.end(first.begin, is_done=True)
+    queue.end(first, is_done=True)
     assert [client.abort.called for client in (first, faulty, last)] == [False, True, False]
     assert last.begin.called
     contained_errors.clear()
