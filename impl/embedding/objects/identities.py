@@ -104,6 +104,8 @@ class Search:
         """Note the identities at some places, and add their parts. Yield amounts of work."""
         if kind in self._converted:
             self._noted.classes.setdefault(_name_of(kind), []).extend(batch)
+        if kind is bytearray:  # it can be shared, but has no parts
+            self._first_of(kind, batch)
         if not _has_parts(kind):
             return
         # A tuple cannot change, and a restore may have to build it again: only its items count.
@@ -160,7 +162,8 @@ class Search:
     def _needed_among(self, values: list[Any]) -> list[type]:
         """Return the classes of those values that need a place."""
         kinds = dict.fromkeys(map(type, values))
-        return [kind for kind in kinds if _has_parts(kind) or kind in self._converted]
+        noted = {bytearray, *self._converted}
+        return [kind for kind in kinds if _has_parts(kind) or kind in noted]
 
     def _add(self, values: list[Any], owners: Iterable[int], steps: Iterable[Step]) -> None:
         """Give places to the values that need one, class by class."""

@@ -312,6 +312,25 @@ def test_each_kind_of_value_keeps_what_it_shares(name) -> None:
     run(1, [(calls, "snapshots")])
 
 
+@dataclass
+class Buffers:
+    """It has a mutable value without parts."""
+
+    queue: list[bytearray] = field(default_factory=list)
+
+    @command
+    def add_twice(self) -> None:
+        self.queue += [bytearray(b"a")] * 2
+
+
+def test_a_shared_bytearray_stays_one_object() -> None:
+    with Simulation(Buffers, 1) as cluster:
+        cluster.call(Buffers.add_twice)
+        cluster.stop(1)  # this takes a snapshot
+        cluster.start(1)
+        assert cluster.read(lambda buffers: buffers.queue[0] is buffers.queue[1])
+
+
 @pytest.mark.parametrize("what", OF_ANOTHER_CLASS)
 def test_each_stored_value_keeps_its_class(what) -> None:
     run(1, [([("convert", {"what": what})], "snapshots")])
