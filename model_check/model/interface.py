@@ -64,6 +64,10 @@ class Model(CoreModel[State, Message, Action, Fact]):
     _shortcuts_rest_on_properties = True
     """Whether a check of only some properties must use the model ``without_shortcuts``."""
 
+    def _may_stay_idle(self, name: str) -> bool:
+        """Return whether a check can pass although this property or goal has never applied."""
+        return False
+
     def __init_subclass__(cls, **arguments: object) -> None:
         """Name a model after its class, unless it or a base class sets a name."""
         super().__init_subclass__(**arguments)

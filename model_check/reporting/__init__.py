@@ -4,6 +4,7 @@
 code. ``scope`` says what a verdict covers. ``trace`` is a counterexample as users get it, and
 ``trace_step`` one of its steps.
 ``timer`` lets the limits end work that does not test them.
+``exit_codes`` decides whether a check has passed.
 ``growth`` names a part of the states that keeps growing.
 ``memory`` measures the memory of the process and of the machine.
 """

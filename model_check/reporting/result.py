@@ -1,4 +1,4 @@
-"""The result of a check, and its exit code."""
+"""The result of a check, and its verdict in words."""
 
 from __future__ import annotations
 
@@ -10,23 +10,17 @@ from model_check.core.reductions import Reductions, SideConditionFailure
 from model_check.core.search_loop import Coverage
 from model_check.model import AnyModel
 from model_check.model.temporal import Eventually, Goal
+from model_check.reporting.exit_codes import (
+    EXIT_DEAD_END,
+    EXIT_INTERRUPTED,
+    EXIT_OK,
+    EXIT_WITNESS,
+    exit_code_of,
+)
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 
-EXIT_OK = 0
-EXIT_MUTANTS = 1
-EXIT_USAGE = 2
-EXIT_STOPPED = 3
-EXIT_VIOLATED = 12
-EXIT_WITNESS = 13
-EXIT_DEAD_END = 14
-EXIT_FAULT = 70
-EXIT_INTERRUPTED = 130
-_EXIT_CODES = {
-    "violated": EXIT_VIOLATED,
-    "dead end": EXIT_DEAD_END,
-    "interrupted": EXIT_INTERRUPTED,
-}
+_OWN_EXIT_CODES = {"dead end": EXIT_DEAD_END, "interrupted": EXIT_INTERRUPTED}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +108,8 @@ class Result:
     reason: str
     scope: Scope = field(default_factory=Scope)
     """What was checked, and what was left out."""
+    unanswered: tuple[str, ...] = ()
+    """What an exhausted search was asked for and has never checked, in words."""
     reductions: Reductions
     refuted: tuple[Refuted, ...] = ()
     states: int
@@ -156,7 +152,7 @@ class Result:
     def __repr__(self) -> str:
         """Summarise the result: all of it would fill a screen."""
         idle = f"; never applied: {', '.join(self.idle)}" if self.idle else ""
-        return f"<Result: {self}{idle if self.is_exhausted else ''}>"
+        return f"<Result: {self}{idle if self.holds else ''}>"
 
     def __str__(self) -> str:
         """Return the verdict in one line; a stopped run never looks like a pass."""
@@ -197,6 +193,8 @@ class Result:
         scope, warning = self.scope, self.warning and f"WARNING: {self.warning}"
         if missing := ", ".join(self.missing_witnesses):
             return f"exhausted: {warning or scope.properties_hold}, but never seen: {missing}"
+        if self.unanswered:
+            return f"inconclusive: {'; '.join(self.unanswered)}"
         bounds = "the state constraint" if self.outside else "these bounds"
         if scope.of_kind("behaviour"):
             explored = f"holds: {scope.properties}, in the behaviours that were explored"
@@ -236,7 +234,7 @@ class Result:
     @property
     def holds(self) -> bool:
         """Whether the search was exhaustive and not vacuous, and all in its ``scope`` held."""
-        return self.exit_code == EXIT_OK and not self.warning and not self.idle
+        return self.exit_code == EXIT_OK
 
     @property
     def expected(self) -> tuple[Tally, ...]:
@@ -269,6 +267,10 @@ class Result:
     @property
     def exit_code(self) -> int:
         """The exit code: 0 only if the search was exhaustive, passed, and reached all witnesses."""
-        if self.is_exhausted:
-            return EXIT_WITNESS if self.missing_witnesses else EXIT_OK
-        return _EXIT_CODES.get(self.result, EXIT_STOPPED)
+        if self.is_exhausted and self.missing_witnesses:
+            return EXIT_WITNESS
+        return _OWN_EXIT_CODES.get(self.result) or exit_code_of(
+            is_violated=self.result == "violated",
+            is_complete=self.is_exhausted,
+            unanswered=self.unanswered,
+        )

@@ -25,6 +25,7 @@ from model_check.channels.shared_memory import Threads, Turn
 from model_check.core.errors import ModelError
 from model_check.core.values import Content, names_in
 from model_check.model import AnyModel, Omission
+from model_check.reporting.exit_codes import never_applied
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.json_values import matches, to_json
@@ -97,6 +98,11 @@ class Validation:
             if count
         ]
         return scope_of_runs(self.model, self.paths[0].properties, more)
+
+    def unanswered(self) -> tuple[str, ...]:
+        """Return the properties that have applied in no run which matches the log, in words."""
+        first, *others = (path.idle() for path in self.paths)
+        return never_applied([name for name in first if all(name in idle for idle in others)])
 
     def _follow(self, line: Line) -> None:
         candidates = [(path, step) for path in self.paths for step, _ in path.choices()]

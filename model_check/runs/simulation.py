@@ -12,10 +12,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from model_check.core.properties import NO_EXCEPTION
 from model_check.diagnostics.validation import reject_unknown_names
 from model_check.diagnostics.watchdog import watchdog
 from model_check.model import AnyModel, AnyStep, Property, Witness
 from model_check.model.guard import guarded
+from model_check.reporting.exit_codes import exit_code_of, never_applied
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
@@ -44,6 +46,15 @@ class Simulation:
     scope: Scope
     warning: str = ""
     """Why the walks show little or nothing about the model, if so."""
+    idle: tuple[str, ...] = ()
+    """The properties that have applied in no walk."""
+    unanswered: tuple[str, ...] = ()
+    """What the walks were asked for and have never checked, in words."""
+
+    @property
+    def exit_code(self) -> int:
+        is_violated = self.trace is not None
+        return exit_code_of(is_violated=is_violated, is_complete=True, unanswered=self.unanswered)
 
 
 def choose(path: Stepper, rng: random.Random) -> TraceStep | None:
@@ -94,6 +105,7 @@ def simulate(
     lengths: Counter[int] = Counter()
     reached: Counter[str] = Counter({w.name: 0 for w in witnesses})
     trace: Trace | None = None
+    idle = [prop.name for prop in properties]
     initial = [tuple(states) for states in model.initial_states()]
     while walks < runs and trace is None:
         rng = random.Random(f"{seed}/{walks}")
@@ -111,8 +123,13 @@ def simulate(
         moves += sum(step.moves for step in walk.steps)
         lengths[len(walk.steps)] += 1
         reached.update(seen)
+        idle = [name for name in walk.idle() if name in idle]
         if walk.violation:
             trace = minimised(walk)
+    warning = "" if trace else _warning(properties[1:], moves)
+    unanswered = never_applied([name for name in idle if not model._may_stay_idle(name)])
+    if warning and not (moves and (witnesses or NO_EXCEPTION.name in named)):
+        unanswered = (warning, *unanswered)
     return Simulation(
         seed=seed,
         walks=walks,
@@ -122,7 +139,9 @@ def simulate(
         witnesses=tuple(reached.items()),
         trace=trace,
         scope=scope_of_runs(model, properties),
-        warning="" if trace else _warning(properties[1:], moves),
+        warning=warning,
+        idle=tuple(idle),
+        unanswered=() if trace else unanswered,
     )
 
 

@@ -35,23 +35,30 @@ def steps_of(
     return [TraceStep(outcome=outcome, alternative=i, **fields) for i, outcome in numbered]
 
 
-def violation_in_step(prop: Property, step: TraceStep) -> Violation | None:
-    """Return the violation of a property of steps by this step, if any."""
+def violation_in_step(
+    prop: Property, step: TraceStep, applied: set[str] | None = None
+) -> Violation | None:
+    """Return the violation of a property of steps by this step, if any.
+
+    If the property applies, its name is added to ``applied``.
+    """
     if step.outcome is None:
         if prop.name != NO_EXCEPTION.name:
             return None
         return Violation(property=prop, values={"error": step.error}, failure=step.error)
     if prop.name == NO_EXCEPTION.name or not step.outcome.step:
         return None
-    if prop.verdict(*step.outcome.step) is not False:
+    if not _is_violated(prop, step.outcome.step, applied):
         return None
     return violation_of(prop, step.outcome.step)
 
 
-def violation_in_state(model: AnyCoreModel, prop: Property, now: Now) -> Violation | None:
-    """Return the violation of a property at this moment, if any."""
+def violation_in_state(
+    model: AnyCoreModel, prop: Property, now: Now, applied: set[str] | None = None
+) -> Violation | None:
+    """Return the violation of a property at this moment, if any, and note whether it applies."""
     for values in now.combinations(prop.over):
-        if prop.verdict(*values) is False:
+        if _is_violated(prop, values, applied):
             violation = violation_of(prop, values)
             named: dict[str, object] = {}
             for over, (name, value) in zip_longest(prop.over, violation.values.items()):
@@ -59,6 +66,13 @@ def violation_in_state(model: AnyCoreModel, prop: Property, now: Now) -> Violati
                 named |= by_name if isinstance(over, AllStates) else {name: value}
             return replace(violation, values=named)
     return None
+
+
+def _is_violated(prop: Property, values: Sequence[object], applied: set[str] | None) -> bool:
+    verdict = prop.verdict(*values)
+    if verdict is not None and applied is not None:
+        applied.add(prop.name)
+    return verdict is False
 
 
 def violation_of(prop: Property, values: Sequence[object]) -> Violation:

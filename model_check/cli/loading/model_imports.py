@@ -9,7 +9,7 @@ from __future__ import annotations
 import ast
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from importlib.machinery import ModuleSpec, NamespaceLoader, PathFinder, SourceFileLoader
 from importlib.util import find_spec, module_from_spec, spec_from_file_location
 from pathlib import Path
@@ -17,7 +17,7 @@ from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
 from model_check.cli.loading.import_path import prefer_python
-from model_check.cli.loading.model_parameters import default_in, parse_value
+from model_check.cli.loading.model_parameters import parse_value
 from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"
@@ -32,6 +32,62 @@ MTIMES: dict[str, int] = {}
 """The modification time of each file of the model when it was loaded."""
 SETTINGS: dict[str, str] = {}
 """The constants that ``--set`` overrides."""
+OVERRIDE = "__override__"
+"""The name under which a user's module finds ``_override``."""
+
+
+def _override(name: str, value: object) -> object:
+    """Return the setting for a constant, read as a value of the kind that it replaces."""
+    is_constant = not (callable(value) or isinstance(value, ModuleType))
+    return parse_value(name, SETTINGS[name], value) if is_constant else value
+
+
+class _Settings(ast.NodeTransformer):
+    """Assigns a setting again after each statement that binds its name, in whatever form.
+
+    It leaves out functions, the members of enums, and the fields of records.
+    """
+
+    def __init__(self, *, in_record: bool = False) -> None:
+        self._in_record = in_record
+
+    def visit(self, node: ast.AST) -> Any:
+        match node:
+            case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.expr():
+                return node
+            case ast.AnnAssign() if self._in_record or node.value is None:
+                return node
+            case ast.ClassDef():
+                bases = " ".join(map(ast.unparse, node.bases))
+                is_record = bool(node.decorator_list) or "NamedTuple" in bases
+                inner = _Settings(in_record=is_record)
+                return node if "Enum" in bases else inner.generic_visit(node)
+            case ast.stmt():
+                names = [name for name in _bound_by(node) if name in SETTINGS]
+                return [self.generic_visit(node), *(_assignment(name, node) for name in names)]
+            case _:
+                return self.generic_visit(node)
+
+
+def _bound_by(node: ast.AST) -> Iterator[str]:
+    """Yield the names that a statement binds, without those of the statements inside it."""
+    for part in ast.iter_child_nodes(node):
+        match part:
+            case ast.Name(name, ast.Store()):
+                yield name
+            case ast.alias(name, other_name):
+                yield other_name or name
+            case ast.stmt() | ast.comprehension() | ast.Lambda():
+                pass
+            case _:
+                yield from _bound_by(part)
+
+
+def _assignment(name: str, after: ast.stmt) -> ast.stmt:
+    (statement,) = ast.parse(f"{name} = {OVERRIDE}({name!r}, {name})").body
+    for node in ast.walk(statement):
+        ast.copy_location(node, after)  # for a traceback
+    return statement
 
 
 class _Loader(SourceFileLoader):
@@ -43,18 +99,7 @@ class _Loader(SourceFileLoader):
 
     def source_to_code(self, data: Any, path: Any, **_: Any) -> CodeType:  # type: ignore[override]
         """Compile with the settings substituted for constants, so that derived values follow."""
-        tree = ast.parse(data, path)
-        classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
-        inner = [node for kind in classes for node in kind.body if isinstance(node, ast.Assign)]
-        for node in (*tree.body, *inner):
-            match node:
-                case (
-                    ast.Assign(targets=[ast.Name(id=name)], value=value)
-                    | ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value)
-                ) if name in SETTINGS:
-                    parsed = parse_value(name, SETTINGS[name], default_in(value))
-                    given = ast.parse(repr(parsed), mode="eval").body
-                    node.value = ast.copy_location(given, value)
+        tree = _Settings().visit(ast.parse(data, path))
         return compile(tree, path, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:
@@ -62,6 +107,7 @@ class _Loader(SourceFileLoader):
         name, file = module.__name__, os.path.realpath(self.path)
         if LOADED.setdefault(file, None) is None:
             MTIMES[file] = os.stat(file).st_mtime_ns
+            vars(module)[OVERRIDE] = _override
             super().exec_module(module)
             LOADED[file] = LOADED[file] or module  # a circular import may have loaded it
         sys.modules[name] = LOADED[file] or module

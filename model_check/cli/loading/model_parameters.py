@@ -72,18 +72,6 @@ def _converted(value: Any, default: Any) -> Any:
     return value
 
 
-def default_in(node: ast.expr) -> object:
-    """Return the value of a literal, or else an empty value of the type that the syntax shows."""
-    try:
-        return ast.literal_eval(node)
-    except (ValueError, TypeError):
-        name = type(node).__name__.removesuffix("Comp").lower()
-    if isinstance(node, ast.Call):
-        name = ast.unparse(node.func)
-    empty = {kind.__name__: made() for kind, made in COLLECTIONS.items()} | {"dict": {}}
-    return empty.get(name)
-
-
 class _BareWords(ast.NodeTransformer):
     def visit_Name(self, node: ast.Name) -> ast.Constant:
         return ast.Constant(WORDS.get(node.id.lower(), node.id))

@@ -8,7 +8,7 @@ from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.proof.refinement.abstraction import NotRefined
 from model_check.raft.proof.refinement.lemmas_on_concrete_runs import Counts, LemmaBroken, Runs
-from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
+from model_check.reporting.exit_codes import EXIT_OK, EXIT_VIOLATED
 
 EXHAUSTED = (
     "--servers 2 --terms 1 --log-length 2",

@@ -9,7 +9,7 @@ from model_check.diagrams.trace_export import write
 from model_check.raft.replay.checks_without_replay import CHECKED
 from model_check.raft.replay.record_files import name_of
 from model_check.raft.replay.run import ReplayResult, last_steps, replay
-from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
+from model_check.reporting.exit_codes import exit_code_of
 
 
 def replay_records(directories: list[Path], trace: str | None) -> int:
@@ -26,9 +26,11 @@ def replay_records(directories: list[Path], trace: str | None) -> int:
     if trace:
         path = found.path or last_steps(directories)
         write(path.trace(), Path(trace))
-    if found.unexplained or found.violation or found.observed:
-        return EXIT_VIOLATED
-    return EXIT_STOPPED if found.diverges else EXIT_OK
+    return exit_code_of(
+        is_violated=bool(found.unexplained or found.violation or found.observed),
+        is_complete=not found.diverges,
+        unanswered=(),  # it asks whether the nodes followed the rules, whatever they happened to do
+    )
 
 
 def summary(found: ReplayResult) -> str:

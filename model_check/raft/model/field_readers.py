@@ -173,7 +173,7 @@ def definition_of(function: Callable[..., Any]) -> ast.FunctionDef | None:
 
 def digest_of_function(function: Callable[..., Any]) -> str:
     definition = definition_of(function)
-    return digest_of(_source_of(function), [definition]) if definition else "no source"
+    return digest_of([definition]) if definition else "no source"
 
 
 def _source_of(function: Callable[..., Any]) -> str:

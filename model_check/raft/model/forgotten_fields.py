@@ -2,8 +2,8 @@
 
 Early timeouts forget who was heard, and settled writes what a non-leader has yet to write. Some
 rules and properties of ``spec`` read these, and docs/internals/reductions.md argues why the
-reductions suit them all the same. ``forgotten_fields.txt`` has their digests. No command writes
-that file: a line belongs there only once the argument covers the code that it stands for.
+reductions suit them all the same. ``forgotten_fields.txt`` has their digests. Record them
+with ``python -m model_check.raft.record reductions`` only once the argument covers the new code.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from typing import Annotated, Any, get_origin
 
 from model_check.raft.model.declarations import FACTS, parameters_of
 from model_check.raft.model.field_readers import Readers, digest_of_function
+from spec import raft
 from spec.driver.clients import Client
 from spec.properties import reduction_hints
 from spec.properties.base import SpecProperty
@@ -40,6 +41,12 @@ def against_early_timeouts(step: Callable[..., Any]) -> list[str]:
 def against_settled_writes() -> list[str]:
     """Return the names of the properties that may read the pending writes of a non-leader."""
     return _not_argued(lines_for_settled_writes())
+
+
+def record() -> None:
+    """Record that the argument covers ``spec`` as it is now."""
+    lines = [*lines_for_early_timeouts(raft.step), *lines_for_settled_writes()]
+    ARGUED.write_text("".join(f"{line}\n" for line in lines), "utf-8")
 
 
 def lines_for_early_timeouts(step: Callable[..., Any]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from examples.stabilising_ring import KState
 from model_check import Channel, Eventually, Goal, Model, Outcome, Shared, Threads, check
 from model_check.cli.report import summary
 from model_check.diagrams.trace_export import write
-from model_check.reporting.result import EXIT_DEAD_END, EXIT_OK
+from model_check.reporting.exit_codes import EXIT_DEAD_END, EXIT_OK
 
 
 class ReadWriteLock(Model):

@@ -18,7 +18,7 @@ from model_check.core.reductions import NONE
 from model_check.raft.bounds.setup import Membership, Setup
 from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.reporting.result import EXIT_DEAD_END
+from model_check.reporting.exit_codes import EXIT_DEAD_END
 from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS
 from tests.support.checker.reference_search import Reference
 

@@ -102,6 +102,41 @@ def test_killed_shards_are_replaced_and_the_result_is_unchanged(cluster) -> None
     assert str(result.sharing).endswith("2 died and were replaced")
 
 
+def test_a_call_that_fails_while_a_shard_is_filled_changes_no_result(cluster) -> None:
+    import ray
+
+    class Unavailable:
+        """Stands for a shard, but its first ``restore`` fails as if the shard were away."""
+
+        def __init__(self, actor):
+            self.actor, self.has_failed = actor, False
+
+        def __getattr__(self, name):
+            if name != "restore" or self.has_failed:
+                return getattr(self.actor, name)
+            self.has_failed = True
+            dead = ray.remote(num_cpus=0)(
+                type("Dead", (), {"restore": lambda self, part: None})
+            ).remote()
+            ray.kill(dead)
+            return dead.restore
+
+    class LosesACall(cluster):
+        def _restore(self, shards):
+            if not self._sharing.replaced and len(shards) > 1:
+                self.actors[0] = Unavailable(self.actors[0])
+            super()._restore(shards)
+
+    kill = ray.kill
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(
+            ray, "kill", lambda actor: kill(getattr(actor, "__dict__", {}).get("actor", actor))
+        )
+        result = explore("raft", expand=partial(LosesACall, shards=2))
+    assert without_measurements(result) == report_of("raft")
+    assert result.sharing.replaced == 1
+
+
 def test_the_shards_hold_all_states_even_with_a_memory_limit(cluster) -> None:
     limits = Limits(memory_bytes=1 << 50)
     result = explore("raft", expand=partial(cluster, shards=2), limits=limits)

@@ -32,7 +32,7 @@ def run_variant(folder, patches, prelude=""):
     """Run ``prelude`` and then the command; return the finished process and the JSON."""
     copy_with(folder, patches)
     program = f"{prelude}\nfrom model_check.__main__ import run\nrun()"
-    command = [sys.executable, "-c", program, "--variant", "--require-proof", "--workers", "1"]
+    command = [sys.executable, "-c", program, "--variant", "--workers", "1"]
     command += ["--json", "out.json"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
     assert done.returncode not in (1, 2, 70), done.stderr

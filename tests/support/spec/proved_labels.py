@@ -1,6 +1,6 @@
 """The manual's labels "proved", as a whole run of ``prove --code --json`` has awarded them.
 
-``make figures`` records them with ``--write``, and ``make prove`` fails if one is not earned.
+``make labels`` records them with ``--write``, and ``make prove`` fails if one is not earned.
 """
 
 from __future__ import annotations
@@ -33,4 +33,4 @@ if __name__ == "__main__":
     if "--write" in sys.argv:
         RECORD.write_text(json.dumps(labels, indent=1) + "\n", "utf-8")
     if unearned := [name for name, label in recorded().items() if labels.get(name) != label]:
-        sys.exit(f"the manual says more than is proved of {', '.join(unearned)}: run make figures")
+        sys.exit(f"the manual says more than is proved of {', '.join(unearned)}: run make labels")

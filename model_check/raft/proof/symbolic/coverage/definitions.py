@@ -35,7 +35,7 @@ class Definition:
     @property
     def digest(self) -> str:
         """A digest of its source, and of what the names in it denote."""
-        parts = [digest_of(self.file.source, self.statements), *sorted(self.uses)]
+        parts = [digest_of(self.statements), *sorted(self.uses)]
         return sha256(" ".join(parts).encode()).hexdigest()[:12]
 
     @property

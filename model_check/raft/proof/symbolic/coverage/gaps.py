@@ -10,12 +10,14 @@ from types import FunctionType, ModuleType
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import Mutant, modules
 from model_check.raft.proof.symbolic.coverage.module_syntax import syntax_gaps
-from model_check.raft.proof.symbolic.coverage.sources import digest, rule_modules
+from model_check.raft.proof.symbolic.coverage.replaced import digests_of_rules, gaps_in
+from model_check.raft.proof.symbolic.coverage.sources import rule_modules
 from model_check.raft.proof.symbolic.inputs.schema import type_gaps
 from model_check.raft.proof.symbolic.obligations.contracts import PARAMETERS
-from model_check.raft.proof.symbolic.scope import NOT_EXECUTED, excluded_by
+from model_check.raft.proof.symbolic.scope import excluded_by
 from spec._util.fast_replace import replace
-from spec.state import IndexOf
+from spec.properties.history_variables import initial_server
+from spec.state import IndexOf, ServerId
 
 REPLACED = {"replace": replace, "IndexOf": IndexOf}
 """What the executor replaces in each module, by name."""
@@ -30,10 +32,20 @@ def gaps(profile: str, mutant: Mutant | None) -> list[str]:
     excluded = excluded_by(PROFILES[profile]) if profile in PROFILES else []
     return [
         *type_gaps(),
+        *first_state_gaps(),
         *(f"the profile {profile} sets Options.{name}, which is not covered" for name in excluded),
         *contract_gaps(rules),
         *replacement_gaps(rules, mutant),
     ]
+
+
+def first_state_gaps() -> Iterator[str]:
+    """Yield a gap unless a server starts as in the abstract protocol. No proof executes that."""
+    me = ServerId(1)
+    first = initial_server(me, [me])
+    found = first.current_term, first.voted_for, first.log.snapshot, len(first.log.entries)
+    if found != (0, None, None, 0) or first.first_configuration.new is not None:
+        yield "a server must start in term 0, with no vote, no log and no joint configuration"
 
 
 def contract_gaps(rules: Mapping[str, ModuleType]) -> Iterator[str]:
@@ -54,10 +66,4 @@ def replacement_gaps(rules: Mapping[str, ModuleType], mutant: Mutant | None) -> 
         for name, expected in REPLACED.items():
             if vars(module).get(name, expected) is not expected:
                 yield f"{module_name}.{name} is not the {name} that the executor replaces"
-    for name, expected_digest in NOT_EXECUTED.items():
-        if (found := digest(name, mutant)) != expected_digest:
-            yield (
-                f"{name} has changed, and is not executed: "
-                "if model_check/raft/proof/symbolic/scope.py still describes it, "
-                f"set its digest there to {found}"
-            )
+    yield from gaps_in(digests_of_rules(mutant), "model_check/raft/proof/symbolic/scope.py")
