@@ -25,10 +25,12 @@ $(TESTS) $(PROOFS) $(SEARCHES) $(MUTANTS_OF_RULES) $(MUTANTS_OF_CODE): requireme
 sources = $(shell find $(1) -type f ! -path '*/__pycache__/*' ! -path '*/built/*')
 OF_CHECKER := $(call sources,spec model_check) impl/__init__.py impl/control_groups.py impl/deferred_signals.py
 NOT_IN_SEARCH := $(addprefix model_check/,raft/proof/% raft/variant/% cli/prove/% small.py raft/mutants/%.toml)
+FINDING_EDITS := $(addprefix model_check/raft/proof/,__init__.py symbolic/__init__.py) \
+	$(call sources,model_check/raft/proof/symbolic/coverage)
 OF_SESSIONS := impl/consensus/__init__.py impl/consensus/sessions.py impl/machine.py
 OF_TESTS := $(call sources,tests/support/checker tests/support/spec) tests/conftest.py \
 	tests/mutants/__init__.py impl/testing/checks/properties.py
-$(call stamps,features five-servers): $(filter-out $(NOT_IN_SEARCH),$(OF_CHECKER)) \
+$(call stamps,features five-servers): $(filter-out $(NOT_IN_SEARCH),$(OF_CHECKER)) $(FINDING_EDITS) \
 	$(call sources,benchmarks/checker) benchmarks/common.py
 $(PROOFS) $(MUTANTS_OF_RULES) $(call stamps,refinement model-tests checker-tests): $(OF_CHECKER)
 $(call stamps,proofs): $(OF_SESSIONS) $(wildcard tests/support/spec/proved_labels.*)

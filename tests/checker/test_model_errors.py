@@ -201,7 +201,7 @@ def test_result_holds_is_false_for_a_vacuous_model():
     silent = Property(name="silent", over=(AnyState(),), predicate=lambda _: None)
     vacuous = changed(properties=lambda self: [prop, silent])
     for model in (stuck, vacuous):
-        assert (check(model).exit_code, check(model).holds) == (0, False)
+        assert (check(model).exit_code, check(model).holds) == (3, False)
     assert "never applied: silent" in repr(check(vacuous))
 
 

@@ -363,4 +363,4 @@ def test_a_dead_end_has_its_own_exit_code(
     assert found["goals"]["leader_can_commit"]["judged"] > 0
     assert len(found["trace"]) == 2
     assert main(["--mutant", "L01", "--no-goals", "--quiet"]) == 0
-    assert main(["--mutant", "L01", "--property", "leader_can_commit", "--quiet"]) == 0
+    assert main(["--mutant", "L01", "--property", "leader_can_commit", "--quiet"]) == 3

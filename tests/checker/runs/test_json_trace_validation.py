@@ -58,7 +58,7 @@ def test_details_that_a_line_omits_match_any_value(replay):
     """The log reveals which client got the lock only when that client writes."""
     lines = [{"node": 2, "event": "ask"}, {"node": 3, "event": "ask"}]
     lines += [{"node": 0, "event": "ask"}, {"event": "granted"}, {"node": 3, "event": "write"}]
-    assert replay("Fenced", *map(json.dumps, lines))[0] == 0
+    assert replay("Fenced", *map(json.dumps, [*lines, {"node": 1, "from": 3}]))[0] == 0
     assert replay("Fenced", *map(json.dumps, [*lines, {"node": 2, "event": "write"}]))[0] == 12
 
 
@@ -93,11 +93,13 @@ def test_a_log_line_may_identify_a_thread_by_the_thread_or_process_key(replay):
 
 def test_os_process_and_thread_ids_are_not_mistaken_for_model_processes(replay):
     noise = '"process": 4711, "thread": 140083, "level": "INFO"'
-    assert replay("Fenced", f'{{{noise}, "node": 2, "event": "ask"}}')[0] == 0
+    code, output = replay("Fenced", f'{{{noise}, "node": 2, "event": "ask"}}')
+    assert code == 3
+    assert output.endswith("every step follows the model; never applied: no_old_write\n")
     assert replay("Fenced", f'{{{noise}, "node": 0, "event": "ask"}}')[0] == 12
     assert replay("Fenced", f'{{{noise}, "node": 9, "event": "ask"}}')[0] == 12
-    assert replay("Fenced", '{"process": 1, "node": 2, "event": "ask"}')[0] == 0
-    assert replay("Fenced", '{"thread": 140083, "event": "ask"}')[0] == 0
+    for line in '{"process": 1, "node": 2, "event": "ask"}', '{"thread": 140083, "event": "ask"}':
+        assert "every step follows the model" in replay("Fenced", line)[1]
     threads = "examples/filter_lock.py:Filter"
     assert replay(threads, '{"process": 4711, "thread": 1}')[0] == 0
     assert replay(threads, '{"thread": 140083}')[0] == 12

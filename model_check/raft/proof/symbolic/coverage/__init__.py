@@ -8,4 +8,5 @@ Reading order:
 4. ``covered_events``: which events are covered, and which functions they use
 5. ``definitions``: all definitions of ``spec``, with their digests
 6. ``reviewed``: the edits of ``spec`` that the proof does not read
+7. ``replaced``: the edits of code that a proof replaces by an assumption
 """
