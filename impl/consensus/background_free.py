@@ -38,7 +38,10 @@ def free(objects: list[object], steps: int = 1) -> None:
     steps suit large blocks. With small blocks among live ones, each step would take as long as the
     last and release little.
     """
-    Thread(target=_free, args=(objects, steps), name="freeing", daemon=True).start()
+    try:
+        Thread(target=_free, args=(objects, steps), name="freeing", daemon=True).start()
+    except RuntimeError:  # the process may have no more threads, and a pause is the lesser harm
+        objects.clear()
 
 
 def _free(objects: list[object], steps: int) -> None:

@@ -8,7 +8,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from impl.consensus.storage.files import StorageError, disk_errors, make_directory, replace_file
+from impl.consensus.storage.files import (
+    StorageError,
+    disk_errors,
+    exists,
+    make_directory,
+    replace_file,
+)
 
 FILE = "application"
 REPLICA = "Replica"
@@ -18,16 +24,15 @@ def application_of(directory: Path) -> str:
     """Return the kind of state machine that a data directory is for; empty if not recorded."""
     with disk_errors(directory):
         path = directory / FILE
-        return path.read_text(errors="replace").strip() if path.is_file() else ""
+        return path.read_text(errors="replace").strip() if exists(path) else ""
 
 
 def check(directory: Path, application: str) -> None:
     """Raise ``StorageError`` if the directory has the data of another kind of state machine."""
     recorded = application_of(directory)
-    with disk_errors(directory):
-        if not recorded and not (directory / "store").exists():
-            return
-        may_be_replica = not recorded and not (directory / "addresses.json").exists()
+    if not recorded and not exists(directory / "store"):
+        return
+    may_be_replica = not recorded and not exists(directory / "addresses.json")
     if recorded != application and not (may_be_replica and application == REPLICA):
         other = recorded or ("Replica or server" if may_be_replica else "server")
         raise StorageError(

@@ -325,9 +325,10 @@ class _Watermark:
             text = f"{path} belongs to {actual}, not to {owner}"
             raise WrongOwner(f"{text}: if it is the right directory, give ", remedy)
         with disk_errors(path):
+            size = path.stat().st_size
             self._file = lock(path)  # the directory's own lock may have been removed
         self.close = finalize(self, os.close, self._file)
-        if os.fstat(self._file).st_size != 3 * _SLOT:
+        if size != 3 * _SLOT:
             self.close()
             raise StorageDamaged(f"{path} is damaged: it has the wrong size for a watermark file")
 
@@ -401,7 +402,7 @@ def _rewrite(path: Path) -> None:
     The database file does not need this: its missing pages stay in the write-ahead log until a
     checkpoint succeeds.
     """
-    if path.exists():
+    if exists(path):
         file = apsw.VFSFile("", str(path), [apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_WAL, 0])
         for start in range(0, file.xFileSize(), _PIECE):
             file.xWrite(file.xRead(min(_PIECE, file.xFileSize() - start), start), start)
@@ -429,7 +430,7 @@ def _sqlite_errors(path: Path) -> Iterator[None]:
         raise DiskFull(f"{path}: {error}") from error
     except apsw.Error as error:
         is_write_error = getattr(error, "extendedresult", 0) in _NOT_WRITTEN
-        is_barred = isinstance(error, apsw.CantOpenError) and path.is_file()  # as by ulimit -n
+        is_barred = isinstance(error, apsw.CantOpenError) and exists(path)  # as by ulimit -n
         kind = StorageError if is_write_error or is_barred else StorageDamaged
         raise kind(f"{path} (with its -wal): {error}") from error
 
@@ -673,12 +674,12 @@ class Journal:
         """Checkpoint the write-ahead log once it is full; the next commit restarts it."""
         if self._db.status(apsw.SQLITE_DBSTATUS_CACHE_WRITE)[0] < self._wal_bytes // _PAGE:
             return
-        if self.file_stamps() != self.last_stamps:
+        if self._known_stamps() != self.last_stamps or not self.last_stamps:
             return  # modified externally: it could copy damaged pages before check_files has run
         try:
             self._db.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
         finally:
-            self.last_stamps = self.file_stamps()
+            self.last_stamps = self._known_stamps()
         self._watermark.sync()
         self._db.status(apsw.SQLITE_DBSTATUS_CACHE_WRITE, reset=True)
 
@@ -691,12 +692,22 @@ class Journal:
         self._failure = StorageError(f"{self._path}: {error}")
         return self._failure
 
+    def _known_stamps(self) -> dict[Path, tuple[int, int] | None]:
+        """Return ``file_stamps``, or none at all. ``check_files`` then examines the journal."""
+        try:
+            return self.file_stamps()
+        except OSError:
+            return {}
+
     def file_stamps(self) -> dict[Path, tuple[int, int] | None]:
-        """Return for each file a stamp that changes if it is tampered with; ``None`` if missing."""
+        """Return for each file a stamp that changes if it is tampered with; ``None`` if missing.
+
+        Raises ``OSError`` if that is unknown: a failed call does not show that data is lost.
+        """
         stamps: dict[Path, tuple[int, int] | None] = {}
         for path in map(self._path.with_name, ("watermark", "journal.db", "journal.db-wal")):
             stamps[path] = None
-            with suppress(OSError):
+            with suppress(FileNotFoundError, NotADirectoryError):
                 stat = path.stat()
                 size = min(stat.st_size, self._wal_bytes)
                 if self._has_appended and path.name.endswith("-wal"):

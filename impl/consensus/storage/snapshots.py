@@ -137,7 +137,7 @@ class SnapshotFileReceiver:
         self.reference = reference
         self._target = directory / reference.digest.hex()
         self._path = self._target.with_suffix(".part")
-        self.is_complete = self._target.exists()
+        self.is_complete = exists(self._target)
         """Whether the file already exists, so that there is nothing to receive."""
         self._file: BinaryIO | None = None
         self._has_finished = False
@@ -209,7 +209,7 @@ class SnapshotFiles:
     def _make_directory(self) -> None:
         """Create the directory if it is missing, but not its parent."""
         with disk_errors(self._directory):
-            if not self._directory.exists():
+            if not exists(self._directory):
                 self._directory.mkdir(mode=0o700)
                 sync_directory(self._directory.parent)
 

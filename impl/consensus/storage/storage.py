@@ -17,6 +17,7 @@ import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from stat import S_ISDIR
 from zlib import crc32
 
 from impl.consensus.storage.application_marker import bind_directory
@@ -66,9 +67,9 @@ def open_storage(
     if given, is the kind of state machine that the directory has to be for. Raises
     ``DirectoryInUse`` if another process has locked the directory, or ``StorageDamaged``.
     """
-    if directory.exists() and not directory.is_dir():
-        raise StorageError(f"{directory} is not a directory")
     with disk_errors(directory):
+        if exists(directory) and not S_ISDIR(directory.stat().st_mode):
+            raise StorageError(f"{directory} is not a directory")
         make_directory(directory, 0o700)
         with suppress(PermissionError):  # another user's volume; the subfolders have this mode
             directory.chmod(0o700)
@@ -81,7 +82,7 @@ def open_storage(
         store = directory / "store"
         snapshots = SnapshotFiles(directory / "snapshots", cluster_id=cluster_id)
         with disk_errors(directory):
-            if not store.exists():
+            if not exists(store):
                 if is_signed(locked) or any(directory.glob("snapshots/*")):
                     raise StorageDamaged(f"{store} is missing, though a node has used {directory}")
                 log.info("%s has no data yet", directory.absolute())
@@ -102,8 +103,9 @@ def open_storage(
 def _create(store: Path, identity: Owner, configuration: Configuration) -> None:
     """Create an empty journal atomically."""
     new = store.with_suffix(".new")
-    shutil.rmtree(new, ignore_errors=True)
     with disk_errors(store):
+        if exists(new):
+            shutil.rmtree(new)
         new.mkdir(mode=0o700)
         Journal.create(new, identity, configuration)
         sync_directory(new)
@@ -246,7 +248,7 @@ class SqliteStorage:
     def read_marks(self) -> bytes | None:
         """Read the file of records that detect data loss; ``None`` if missing or corrupt."""
         content = _read_line(self._marks)
-        if content is None and self._marks.exists():
+        if content is None and exists(self._marks):
             log.warning("%s is damaged, and is replaced by an empty one", self._marks)
         return content
 
@@ -255,7 +257,7 @@ class SqliteStorage:
         if self.gone is not None:
             return
         with disk_errors(self._marks):
-            is_new = not self._marks.exists()
+            is_new = not exists(self._marks)
             with open(self._marks, "wb" if is_new else "r+b") as file:
                 file.write(_line(content))
                 file.flush()
