@@ -47,7 +47,9 @@ split = Decoder(tuple[Head, Fields]).decode
 """Returns the head of a snapshot, and its fields without decoding them."""
 
 
-def write(schema: Schema, state: object, head: Head) -> Generator[bytes, None, None]:
+def write(
+    schema: Schema, state: object, head: Head, chunk_bytes: int = SLICE_BYTES
+) -> Generator[bytes, None, None]:
     """Yield the chunks of a snapshot. Raises ``TypeError`` if it could not be restored."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
@@ -57,7 +59,7 @@ def write(schema: Schema, state: object, head: Head) -> Generator[bytes, None, N
         chunk += encode(name)
         for piece in pieces:
             chunk += piece
-            if len(chunk) >= SLICE_BYTES or piece == PAUSE:
+            if len(chunk) >= chunk_bytes or piece == PAUSE:
                 yield bytes(chunk)
                 chunk.clear()
     yield bytes(chunk)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from math import inf
 from typing import TypeVar
 
+from impl.consensus.node.leadership.patience import PATIENCE_S
 from impl.testing.faults.catalog import Nemesis, limiting_bandwidth
 from impl.testing.simulator.background import Background, Work
 from impl.testing.simulator.nodes import Node
@@ -32,6 +34,7 @@ async def check_served_under_load(
 
     The others reach each other well, so a client of each must soon get prompt answers again.
     """
+    await _outlast_earlier_races(voters)
     loop, load = nemesis.loop, Background(nemesis.loop)
     leader, *others = sorted(voters, key=lambda node: not node.leads)
     within_s = NOTICED_S + 4 * leader.raft.timing.election_timeout_s[1]
@@ -57,3 +60,11 @@ async def check_served_under_load(
         f"a slow leader keeps the others from serving: {leader}, for {loop.now - began_at:.1f} s"
     )
     await load.finish()
+
+
+async def _outlast_earlier_races(voters: Sequence[Node]) -> None:
+    """Wait until every follower races again: it spares a slow leader that follows another."""
+    for node in voters:
+        wait = node.raft.timers._patience._wait
+        if wait.has_won or wait.race_after_s == inf:
+            await asyncio.sleep(wait.overdue_at + PATIENCE_S - node.raft.clock.now())
