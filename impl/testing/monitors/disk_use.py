@@ -63,7 +63,8 @@ class DiskUse:
 
     def _replace_snapshot(self, new: Snapshot) -> None:
         node, old, self._snapshot = self._node, self._snapshot, new
-        if old is None or old.data == new.data or node.disk.is_full or node.machine.has_crashed:
+        has_failed = node.disk.is_full or node.machine.has_crashed or node.machine.has_failed_calls
+        if old is None or old.data == new.data or has_failed:
             return
         if (node.data / "snapshots" / Reference.of(old.data).digest.hex()).exists():
             node.machine.loop.errors.append(f"disk space is not freed: {node} keeps a snapshot")

@@ -10,6 +10,8 @@ from random import Random
 
 LATENCY_S = 0.001, 0.004
 """The range of the latency of one job, such as a write with its fsync."""
+NO_ROOM = "No space left", "File too large", "no room", "is full"
+"""How the kernel, SQLite and the product call a full disk."""
 
 
 @dataclass(eq=False)

@@ -25,6 +25,7 @@ from weakref import finalize
 
 import apsw
 
+from impl.testing.simulator.disk import NO_ROOM
 from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE
 
 F_FULLFSYNC = 51
@@ -131,12 +132,16 @@ class Disks(apsw.VFS):
         """Raise ENOSPC if the machine's disk has no room for a file operation."""
         machine = CURRENT_MACHINE.get()
         if machine is not None and not machine.disk.take_page():
+            machine.failures.update(NO_ROOM)
             raise OSError(errno.ENOSPC, "No space left on device")
 
     def fails(self, stored: DurableFile) -> bool:
         """Return whether this fsync of a file fails."""
         machine = CURRENT_MACHINE.get()
-        return machine is not None and machine.disk.fails(stored)
+        if machine is None or not machine.disk.fails(stored):
+            return False
+        machine.failures.add("Input/output error")
+        return True
 
     # --- Durability -----------------------------------------------------------------------------
 
@@ -188,7 +193,7 @@ class Disks(apsw.VFS):
         self.on_sync()
 
     def xOpen(self, name: Any, flags: list[int]) -> apsw.VFSFile:
-        return _File(self, name, flags)
+        return SqliteFile(self, name, flags)
 
     # --- Power loss ------------------------------------------------------------------------
 
@@ -257,14 +262,14 @@ class _Mapped(mmap.mmap):
         super().__setitem__(place, value)
 
 
-class _File(apsw.VFSFile):
+class SqliteFile(apsw.VFSFile):
     """A file that SQLite has opened."""
 
     def __init__(self, files: Disks, name: Any, flags: list[int]) -> None:
         self._files = files
         filename = name.filename() if isinstance(name, apsw.URIFilename) else name
         super().__init__(BASE_VFS, name, flags)
-        self._path = filename or ""
+        self.path = filename or ""
         self._stored = files.at(filename) if filename else None
         is_new_log = flags[0] & apsw.SQLITE_OPEN_WAL and flags[0] & apsw.SQLITE_OPEN_CREATE
         self._directory = Path(filename).parent if is_new_log else None
@@ -272,7 +277,7 @@ class _File(apsw.VFSFile):
 
     def xWrite(self, data: Any, offset: int) -> None:
         try:
-            self._files.before_operation("write", self._path)
+            self._files.before_operation("write", self.path)
             self._files.step()
         except OSError as error:
             raise apsw.FullError("no room on the simulated disk") from error
@@ -284,7 +289,7 @@ class _File(apsw.VFSFile):
         if not self._stored:
             return
         try:
-            self._files.before_operation("fsync", self._path)
+            self._files.before_operation("fsync", self.path)
             changed, self._stored.changed = self._stored.changed, set()
             self._files.sync(self._stored, changed)
         except OSError as error:
