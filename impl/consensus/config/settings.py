@@ -9,6 +9,7 @@ import difflib
 from collections.abc import Callable, Sequence
 from dataclasses import MISSING, Field, dataclass, field, fields
 from pathlib import Path
+from stat import S_ISREG
 from typing import Any
 
 from impl.consensus.config.address import Address, ConfigError, Members, parse_member, parse_members
@@ -162,10 +163,13 @@ def check_files(settings: Settings, together: Sequence[str], optional: Sequence[
         raise ConfigError(Option(next(iter(given))), " also requires ", *required)
     for name, path in given.items():
         try:
-            if not path.is_file():
-                raise ConfigError(Option(name), f": there is no file {path}")
+            is_file = S_ISREG(path.stat().st_mode)  # Path.is_file hides errors from Python 3.14 on
+        except (FileNotFoundError, NotADirectoryError, ValueError):
+            is_file = False
         except OSError as error:
             raise ConfigError(Option(name), f" {path}: {error.strerror}") from None
+        if not is_file:
+            raise ConfigError(Option(name), f": there is no file {path}")
 
 
 def _check_timing(settings: Settings) -> None:
