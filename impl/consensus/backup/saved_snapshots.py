@@ -21,12 +21,19 @@ from dataclasses import dataclass
 from datetime import datetime
 from hashlib import sha256
 from pathlib import Path
+from stat import S_ISDIR
 from tempfile import NamedTemporaryFile
 from typing import IO, Annotated
 
 import msgspec
 
-from impl.consensus.storage.files import StorageDamaged, StorageError, disk_errors, publish
+from impl.consensus.storage.files import (
+    StorageDamaged,
+    StorageError,
+    disk_errors,
+    is_present,
+    publish,
+)
 from impl.consensus.storage.snapshots import chunks_in
 
 FORMAT = 1
@@ -159,9 +166,9 @@ def new_file(path: Path) -> Iterator[IO[bytes]]:
 
     Raises ``OSError``.
     """
-    if path.exists():
+    if is_present(path):
         raise FileExistsError(f"{path} exists already")
-    if not path.parent.is_dir():
+    if not (is_present(path.parent) and S_ISDIR(path.parent.stat().st_mode)):
         raise FileNotFoundError(f"{path}: there is no directory {path.parent}")
     with NamedTemporaryFile(prefix=f".{path.name}.", dir=path.parent, delete=False) as file:
         draft = Path(file.name)

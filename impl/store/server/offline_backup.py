@@ -15,7 +15,7 @@ from impl.consensus.config.address import Address, ConfigError
 from impl.consensus.membership import address_book
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.storage.application_marker import application_of
-from impl.consensus.storage.files import StorageDamaged, StorageError
+from impl.consensus.storage.files import StorageDamaged, StorageError, exists
 from impl.machine import restore_at_once
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
@@ -54,7 +54,7 @@ def save_directory(directory: Path, file: IO[bytes]) -> None:
     if application_of(directory):
         raise is_embedded
     # Early releases did not record the application.
-    may_be_embedded = not (directory / address_book.FILE).exists()
+    may_be_embedded = not exists(directory / address_book.FILE)
     machine = WithAddresses(KeyValueStore())
     try:
         backup.save_directory(directory, file, machine, application="")

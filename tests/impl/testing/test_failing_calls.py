@@ -24,6 +24,8 @@ OF_A_NODE = "consensus", "embedding", "store/server", "store/redis", "store/moni
 MODULES = {"os", "fcntl", "shutil", "socket", "mmap", "select", "subprocess", "tempfile"}
 UNLISTED_OF_PATHS = {"symlink_to", "hardlink_to", "readlink", "lchmod", "samefile", "owner"}
 """All other methods of ``Path`` end in a call that can fail."""
+HIDING_ERRORS = {"exists", "is_file", "is_dir"}
+"""These methods of ``Path`` take any error for a missing file, from Python 3.14 on."""
 MADE_OF_OTHERS = """
     shutil.rmtree shutil.copytree shutil.copyfileobj
     tempfile.TemporaryFile tempfile.NamedTemporaryFile tempfile.TemporaryDirectory tempfile.mkdtemp
@@ -45,6 +47,8 @@ def calls_in_the_source() -> set[str]:
                 found.add(f"{module}.{name}")
             case ast.ImportFrom(module, names) if module in MODULES:
                 found.update(f"{module}.{each.name}" for each in names)
+            case ast.Call(ast.Attribute(attr=name), []) if name in HIDING_ERRORS:
+                found.add(f"Path.{name}")
             case ast.Call(ast.Attribute(attr=name)) if name in UNLISTED_OF_PATHS:
                 found.add(f"Path.{name}")
     return found
