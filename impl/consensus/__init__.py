@@ -19,4 +19,5 @@ Reading order:
 ``trace_recording`` records a node's events, so that the checker can replay them.
 ``background_free`` returns memory to the system, and ``background_tasks`` restarts failed upkeep.
 ``containment`` keeps an error in serving one client from stopping the node.
+``worker_threads`` runs blocking work beside the event loop.
 """

@@ -34,7 +34,7 @@ from __future__ import annotations
 import os
 from collections import deque
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field, fields, replace
 from hashlib import blake2b
 from itertools import takewhile
@@ -422,7 +422,7 @@ def _was_emptied(wal: Path) -> bool:
 
 
 @contextmanager
-def _sqlite_errors(path: Path) -> Iterator[None]:
+def _sqlite_errors(path: Path, *, is_new: bool = False) -> Iterator[None]:
     """Convert SQLite errors: a missing file or a failed read means corruption, others do not."""
     try:
         yield
@@ -431,7 +431,7 @@ def _sqlite_errors(path: Path) -> Iterator[None]:
     except apsw.Error as error:
         is_write_error = getattr(error, "extendedresult", 0) in _NOT_WRITTEN
         is_barred = isinstance(error, apsw.CantOpenError) and exists(path)  # as by ulimit -n
-        kind = StorageError if is_write_error or is_barred else StorageDamaged
+        kind = StorageError if is_new or is_write_error or is_barred else StorageDamaged
         raise kind(f"{path} (with its -wal): {error}") from error
 
 
@@ -500,11 +500,10 @@ class Journal:
         _Watermark.create(directory / "watermark", bytes(identity), start)
         flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE
         base = _base_record(bytes(identity), PersistentState(configuration=configuration), 0, start)
-        with _sqlite_errors(directory / "journal.db"):
-            db = _connect(directory / "journal.db", flags)
+        path = directory / "journal.db"
+        with _sqlite_errors(path, is_new=True), closing(_connect(path, flags)) as db:
             db.execute("CREATE TABLE journal (sequence INTEGER PRIMARY KEY, record BLOB NOT NULL)")
             db.execute("INSERT INTO journal VALUES (0, ?)", (base,))
-            db.close()
 
     def _read_base(self) -> tuple[PersistentState, int, bytes]:
         """Read row 0, the summary of compacted rows: their state, last number and chain hash."""

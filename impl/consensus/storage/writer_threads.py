@@ -8,6 +8,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Executor, Future
+from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
 from typing import Any, TypeVar
@@ -34,22 +35,32 @@ class _Thread(Executor):
         self._unused: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._jobs: SimpleQueue[tuple[Callable[..., object], tuple[object, ...]] | None]
         self._jobs = SimpleQueue()
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._name = name
+        self._thread: threading.Thread | None = None
 
     def submit(  # type: ignore[override]
         self, work: Callable[..., object], /, *args: object
     ) -> asyncio.Future[None]:
-        if self._thread.ident is None:
-            self._thread.start()
-        self._jobs.put((work, args))
+        if self._thread is not None or self._start():
+            self._jobs.put((work, args))
+        else:  # no job is queued, so the order is kept
+            work(*args)
         return self._unused
+
+    def _start(self) -> bool:
+        """Start the thread, and return whether the system has allowed that."""
+        thread = threading.Thread(target=self._run, name=self._name, daemon=True)
+        with suppress(RuntimeError):
+            thread.start()
+            self._thread = thread
+        return self._thread is not None
 
     def _run(self) -> None:
         for work, args in iter(self._jobs.get, None):
             work(*args)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        if self._thread.ident is not None:
+        if self._thread is not None:
             self._jobs.put(None)
             self._thread.join()
 

@@ -35,6 +35,7 @@ from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer, Probes
 from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.storage import SqliteStorage
+from impl.consensus.worker_threads import in_thread
 from impl.store.config.mistakes import open_access
 from impl.store.config.settings import StoreSettings, tls_for_clients
 from impl.store.config.spelling import FLAGS, Flags
@@ -291,7 +292,7 @@ class StoreServer:
         seen = tried = contexts.stamp
         for turn in count():
             await asyncio.sleep(CERTIFICATES_S)
-            before, seen = seen, await asyncio.to_thread(contexts.files.stamp)
+            before, seen = seen, await in_thread(contexts.files.stamp)
             if seen == before and seen != contexts.stamp and (seen != tried or turn % 30 == 0):
                 tried = seen
                 self._reload(subject, contexts.reload)
