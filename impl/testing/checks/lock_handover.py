@@ -25,7 +25,7 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
     """Let five candidates queue for a lock. No acquisition or release takes ``step_s``.
 
     The second waits for longer than ``place_s``, so it has to renew its place. The third does not.
-    The first asks again as soon as it has left.
+    Each asks again: as soon as it has left, or else when the first leaves.
     """
     entered: list[str] = []
     may_leave = asyncio.Event()
@@ -39,8 +39,9 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
             ):
                 entered.append(candidate)
                 await may_leave.wait()
-        if candidate == "first":
-            await stand("first again", locks)
+        await may_leave.wait()
+        async with locks.election(NAME, "again", ttl_s=LONG_TTL_S):
+            entered.append("again")
 
     async def check_leader(expected: str | None) -> None:
         for process in processes:
@@ -61,8 +62,8 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
         await asyncio.sleep(pauses_s[candidate])
     await check_leader("first")
     may_leave.set()
-    await asyncio.wait(standing, timeout=7 * step_s)
-    in_turn = ["first", "second", "third", "first again"]
+    await asyncio.wait(standing, timeout=15 * step_s)
+    in_turn = ["first", "second", "third", *len(standing) * ["again"]]
     assert entered == in_turn, f"a lock is not handed on in turn: {entered}"
     await asyncio.gather(*standing)
     await check_leader(None)

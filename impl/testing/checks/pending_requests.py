@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from math import inf
 
 from impl.client import Client
-from impl.errors import ClientError
+from impl.errors import Unavailable
 from impl.testing.checks.promptness import READ, WRITE, probe
 from impl.testing.simulator.nodes import ServerNode
 
@@ -44,5 +44,5 @@ class PendingRequests:
 
 async def _read(nodes: Sequence[ServerNode]) -> None:
     addresses = [f"127.0.0.1:{node.clients}" for node in nodes]
-    with closing(Client(addresses)) as client, suppress(ClientError):
+    with closing(Client(addresses)) as client, suppress(Unavailable):
         await client.get("probe")

@@ -1,7 +1,8 @@
 """Let any call of the operating system fail, with an error that its manual names.
 
-The n-th call from one line of the product fails with a chance in proportion to 1/n, as in
-``points``. So a rare call fails about as often as a frequent one, and no list says which matter.
+The n-th call from one place in the product fails with a chance in proportion to 1/n, as in
+``points``, and the very first calls with a higher one. So a rare call fails at least as often as a
+frequent one, and no list says which matter.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Callable
-from errno import EADDRNOTAVAIL, EAGAIN, EIO, EMFILE, ENFILE, ENOBUFS, ENOLCK, ENOMEM, ENOSPC
+from errno import EADDRNOTAVAIL, EAGAIN, EIO, EMFILE, ENFILE, ENOBUFS, ENOLCK, ENOMEM, ENOSPC, EPIPE
 from pathlib import Path
 from random import Random
 from types import FrameType
@@ -26,16 +27,29 @@ import apsw
 from impl.testing.simulator.clusters import Cluster
 from impl.testing.simulator.filesystem import Disks, SqliteFile
 from impl.testing.simulator.network import NetworkLoop
-from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
+from impl.testing.simulator.nodes import Node
+from impl.testing.simulator.scripts import InProcess
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Loop, Machine
 
-FIRST_CHANCE = 0.01
-SPELLS_S = 0, 0, 0, 0.2, 2
-"""How long an error goes on, in every call of that machine which can have it."""
+CHANCE_AT_START = 0.015
+"""That of each call while a node opens its files. It tries again at once, so no check notices."""
+SHARE_OF_CALLS = 0.4
+"""So many of the functions fail in one example. With all, no cluster would get far."""
+FIRST_CHANCE, RARE_CHANCE = 0.015, 0.6
+"""The n-th call fails with a chance of ``FIRST_CHANCE / n + RARE_CHANCE / n²``."""
+SPELLS_S = *5 * [0], 0.2, 0.2, 2
+"""How long an error goes on, in the calls of that machine which can have it."""
+SPELL_SHARES = 1, 0.2
+"""How many of them fail. A process that is at a limit gets some descriptors, and not others."""
 NO_THREAD = "can't start new thread"
 
 
 def _os_error(number: int) -> Exception:
     return OSError(number, os.strerror(number))
+
+
+def _sqlite_error(number: int) -> Exception:
+    return (apsw.FullError if number == ENOSPC else apsw.IOError)(os.strerror(number))
 
 
 class SystemCall(NamedTuple):
@@ -59,20 +73,20 @@ CALLS = (
     *(SystemCall(os, name, (EIO, ENOSPC)) for name in ("write", "pwrite", "mkdir")),
     *(SystemCall(Path, name, (EIO, ENOMEM)) for name in ("rename", "unlink")),
     SystemCall(fcntl, "flock", (ENOLCK,)),
-    *(
-        SystemCall(SqliteFile, name, (EIO,), lambda number: apsw.IOError(os.strerror(number)))
-        for name in ("xRead", "xWrite", "xTruncate", "xFileSize")
-    ),
+    *(SystemCall(SqliteFile, name, (EIO,), _sqlite_error) for name in ("xRead", "xFileSize")),
+    *(SystemCall(SqliteFile, n, (EIO, ENOSPC), _sqlite_error) for n in ("xWrite", "xTruncate")),
     SystemCall(Disks, "xOpen", OPENING, lambda n: apsw.CantOpenError(os.strerror(n)), False),
     SystemCall(NetworkLoop, "create_connection", CONNECTING, is_about_file=False),
     SystemCall(NetworkLoop, "create_server", CONNECTING, is_about_file=False),
     SystemCall(threading.Thread, "start", (EAGAIN,), lambda _: RuntimeError(NO_THREAD), False),
+    SystemCall(Loop, "start_default_thread", (EAGAIN,), lambda _: RuntimeError(NO_THREAD), False),
+    SystemCall(InProcess, "_converse", (EMFILE, ENOMEM, EPIPE), is_about_file=False),
 )
 """``filesystem`` has the failures of fsync, and ``network`` those of open connections."""
 
 
 class FailingCalls:
-    """Fails calls of the nodes of a cluster while ``is_active``, until the simulation ends."""
+    """Fails calls of a cluster's nodes: at each start, while ``is_active``, and of a ``victim``."""
 
     def __init__(
         self, cluster: Cluster[Any], is_active: Callable[[], bool], note: Callable[[str], None]
@@ -82,8 +96,10 @@ class FailingCalls:
         self._is_active, self._note = is_active, note
         self._random = Random(cluster.loop.random.random())
         self._counts: Counter[tuple[str, str]] = Counter()
-        self._spells: dict[str, tuple[int, float]] = {}
-        """By the name of a machine: an error, and until when it goes on."""
+        self._spells: dict[str, tuple[int, float, float]] = {}
+        """By the name of a machine: an error, until when it goes on, and in which share."""
+        self._chosen = [c for c in CALLS if self._random.random() < SHARE_OF_CALLS]
+        self.victim: Node | None = None
         for call in CALLS:
             cluster.loop.cleanup.enter_context(patch.object(call.owner, call.name, self._of(call)))
 
@@ -92,46 +108,62 @@ class FailingCalls:
 
         def may_fail(*arguments: Any, **keywords: Any) -> Any:
             machine = CURRENT_MACHINE.get()
-            if machine is not None and self._is_active() and self._is_established(machine):
-                caller = _caller(sys._getframe(1))
-                if caller and (not call.is_about_file or self._is_simulated(*arguments[:1])):
-                    self._draw(call, machine, caller)
+            is_ours = machine and (not call.is_about_file or self._is_simulated(*arguments[:1]))
+            if machine and is_ours and (caller := _caller(sys._getframe(1))):
+                self._counts[call.name, caller] += 1
+                if number := self._draw(call, machine, caller):
+                    machine.has_failed_calls = True
+                    machine.failures.add(NO_THREAD if number == EAGAIN else os.strerror(number))
+                    raise call.exception(number)
             return original(*arguments, **keywords)
 
         return may_fail
-
-    def _is_established(self, machine: Machine) -> bool:
-        """Return whether it is a node that has run before. The checks look at its last process."""
-        nodes = self._cluster.nodes
-        return any(node.machine is machine and hasattr(node, "process") for node in nodes)
 
     def _is_simulated(self, file: object = "") -> bool:
         if isinstance(file, int):
             file = os.readlink(f"/proc/self/fd/{file}")
         return str(file.path if isinstance(file, SqliteFile) else file).startswith(self._root)
 
-    def _draw(self, call: SystemCall, machine: Machine, caller: str) -> None:
-        """Raise the error of a spell that still lasts, or sometimes a new one."""
-        number, until = self._spells.get(machine.name, (0, 0))
-        if self._loop.now >= until or number not in call.errors:
-            self._counts[call.name, caller] += 1
-            if self._random.random() * self._counts[call.name, caller] >= FIRST_CHANCE:
-                return
-            number, lasts_s = self._random.choice(call.errors), self._random.choice(SPELLS_S)
-            self._spells[machine.name] = number, self._loop.now + lasts_s
-            failure = f"{call.name}() in {caller} fails at {machine.name}"
-            self._note(f"{failure}: {os.strerror(number)}, for {lasts_s} s")
-        machine.has_failed_calls = True
-        machine.failures.add(NO_THREAD if number == EAGAIN else os.strerror(number))
-        raise call.exception(number)
+    def _draw(self, call: SystemCall, machine: Machine, caller: str) -> int:
+        """Return the error of a spell that still lasts, sometimes a new one, or else 0."""
+        random, count = self._random, self._counts[call.name, caller]
+        node = next((each for each in self._cluster.nodes if each.machine is machine), None)
+        if node is not None and node.task is None and not machine.is_dead:
+            return random.choice(call.errors) if random.random() < CHANCE_AT_START else 0
+        if node is None or not (node is self.victim or self._is_active()):
+            return 0
+        number, until, share = self._spells.get(machine.name, (0, 0, 0))
+        if self._loop.now < until and number in call.errors and random.random() < share:
+            return number
+        may_begin = node is self.victim or call in self._chosen
+        if not may_begin or random.random() >= FIRST_CHANCE / count + RARE_CHANCE / count**2:
+            return 0
+        number, lasts_s = random.choice(call.errors), random.choice(SPELLS_S)
+        self._spells[machine.name] = number, self._loop.now + lasts_s, random.choice(SPELL_SHARES)
+        failure = f"{call.name}() in {caller} fails at {machine.name}"
+        self._note(f"{failure}: {os.strerror(number)}, for {lasts_s} s")
+        return number
 
 
 def _caller(frame: FrameType | None) -> str:
-    """Return the line of the product that makes a call; "" if the simulator makes it."""
-    while frame is not None:
+    """Return the line of the product that makes a call, and the function in which that work began.
+
+    One helper serves many operations, each of which has to handle its errors. A call of the
+    simulator itself gives "".
+    """
+    frames = []
+    while frame is not None and frame.f_code is not Loop._run.__code__:
         module = frame.f_globals.get("__name__", "")
-        if module.partition(".")[0] not in sys.stdlib_module_names:
-            is_product = module.startswith("impl.") and not module.startswith("impl.testing")
-            return f"{frame.f_code.co_qualname}:{frame.f_lineno}" if is_product else ""
+        if module.startswith("impl.") and not module.startswith("impl.testing"):
+            frames.append(frame)
+        elif not (frames or module == Loop.__module__ or _is_of_python(module)):
+            break
         frame = frame.f_back
-    return ""
+    if not frames:
+        return ""
+    first, last = frames[0], frames[-1]
+    return f"{first.f_code.co_qualname}:{first.f_lineno} for {last.f_code.co_qualname}"
+
+
+def _is_of_python(module: str) -> bool:
+    return module.partition(".")[0] in sys.stdlib_module_names

@@ -19,6 +19,7 @@ from impl.store.redis.scripts import calls, runner
 
 Words = tuple[bytes, ...]
 DATABASES = 0, 0, 1
+NO_WORKER = "ERR the script was not executed: its worker process exited"
 REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
 """The error codes that a valid request may get without being executed, whatever the data is."""
 TOO_SLOW, TOO_LARGE = str(runner.TIMED_OUT), str(calls.TOO_MANY_CHANGES)
@@ -200,6 +201,8 @@ def status_of(reply: object) -> Status:
         case Error(code="UNKNOWN") | OSError():
             return Status.UNKNOWN
         case Error(code=code, text=text) if code in REFUSALS or text in (TOO_SLOW, TOO_LARGE):
+            return Status.REFUSED
+        case Error(text=text) if text.startswith(NO_WORKER):
             return Status.REFUSED
     return Status.ANSWERED
 

@@ -9,6 +9,7 @@ from contextlib import closing
 
 import apsw
 
+from impl.consensus.storage import journal
 from impl.consensus.storage.snapshots import Reference
 from impl.testing.observation.taps import tap
 from impl.testing.simulator.filesystem import BASE_VFS
@@ -78,10 +79,11 @@ class DiskUse:
             f"disk space is not freed: the write-ahead log of {node} has {size} bytes"
         )
         copy = shutil.copytree(self._wal.parent, node.place.with_suffix(".counted"))
-        with closing(apsw.Connection(str(copy / "journal.db"), vfs=BASE_VFS)) as journal:
-            rows = journal.execute("SELECT count(*) FROM journal").get
+        with closing(apsw.Connection(str(copy / "journal.db"), vfs=BASE_VFS)) as database:
+            rows = database.execute("SELECT count(*) FROM journal").get
         shutil.rmtree(copy)
-        assert rows <= len(self._rows) + SPARE_ROWS, (
+        deletes_slowly = journal.DELETED_BYTES_PER_APPEND == 1  # see ``small_limits``
+        assert deletes_slowly or rows <= len(self._rows) + SPARE_ROWS, (
             f"disk space is not freed: the journal of {node} has {rows} rows, "
             f"and needs {len(self._rows)}"
         )

@@ -98,6 +98,8 @@ async def _download(system: System, node: ServerNode) -> object:
     lagging = voters[voters.index(node) - 1]
     await members.compact(system, lagging)
     needs_snapshot = last_index(lagging.raft.server.log) < base_index(node.raft.server.log)
+    with system.injector.failing_calls_of(lagging):  # few other steps get as far as a download
+        await agree(system.loop, voters)
     await agree(system.loop, voters)
     return None if needs_snapshot else f"{lagging} has needed no snapshot"
 

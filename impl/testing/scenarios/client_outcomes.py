@@ -14,7 +14,7 @@ from impl.testing.example.system_under_test import System
 from impl.testing.observation.outcomes import CALL, LOCK
 from impl.testing.simulator.clusters import RECOVERY_S
 from impl.testing.simulator.network import Endpoint
-from impl.testing.workloads.library_client import LimitedClient
+from impl.testing.workloads.library_client import LimitedClient, use_again
 
 FAULTS = "reset", "eviction", "hang", "cancel", "close"
 """An eviction is a reset, before which other clients open sessions."""
@@ -40,6 +40,8 @@ async def run(system: System, random: Random) -> None:
             system.note(f"a client has just sent some requests: {fault}")
             with closing(LimitedClient(ports, 0, system.limits, TIMEOUT_S)) as client:
                 await _interrupt(client, fault, observer, random)
+                if fault != "close":
+                    await use_again(client)
         await observer.delete(*KEYS)
 
 

@@ -14,15 +14,14 @@ from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE
 class InProcess(Worker):
     """Runs Lua scripts in this process instead of a child."""
 
-    is_ready = True
-
     def __init__(self, takes_s: float = 0) -> None:
-        self._takes_s = takes_s
+        self._takes_s, self.is_ready = takes_s, True
 
     def start(self) -> None:
         """Start no process."""
+        self.is_ready = True
 
-    async def run(self, calls: Calls) -> Progress:
+    async def _converse(self, calls: Calls) -> Progress:
         def ask(progress: Progress) -> Answer:
             for args in progress.predicted:
                 calls.execute(args)

@@ -6,10 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 from impl.client.client import MAX_OUTSTANDING
+from impl.store.redis.limits import ClientLimits
 from impl.store.server.limits import ServerLimits
-from impl.testing.simulator.network import WINDOW_BYTES
+from impl.testing.simulator.network import WINDOW_BYTES, NetworkLoop
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +35,8 @@ ALWAYS: dict[str, list[float]] = {
     "node.compaction.slice_s": [0.002, 0, 0, 0],  # virtual time stands still within a slice
     "node.compaction.turn_s": [0, 0.003, 0.02, 0.1],
     "node.unchecked_bytes": [0],  # as much less as the quota is
+    "clients.large_cost": [ClientLimits().large_cost, 300, 1],
+    "clients.in_flight_cost": [ClientLimits().in_flight_cost, 1000, *8 * [100]],
     "wal_bytes": [128 << 10, 32 << 10],
 }
 """Every example draws these, by their path in ``ExampleLimits``. A default comes first."""
@@ -62,8 +66,6 @@ SOMETIMES: dict[str, list[float]] = {
     "clients.waiting_commands": [2],
     "clients.waiting_bytes": [200],
     "clients.commands_at_once": [1, 3],
-    "clients.large_cost": [300],
-    "clients.in_flight_cost": [100, 1000],
     "clients.read_slice_bytes": [100],
     "clients.write_slice_bytes": [20],
     "clients.prepared_s": [0.002],
@@ -96,13 +98,38 @@ SELDOM: dict[str, list[float]] = {
     "store.flush_events": [1],  # so that a flush drops the whole database
 }
 """These hide more, so that only a quarter of the examples has each."""
+CONSTANTS: dict[str, list[float]] = {
+    "impl.consensus.backup.saved_snapshots._PIECE": [100],
+    "impl.consensus.node.leadership.apply_grace_period.LATEST": [1],
+    "impl.consensus.node.persistence.MAX_WAITING": [20],
+    "impl.consensus.node.requests.proposing.BYTES_PER_TICK": [20],
+    "impl.consensus.node.snapshots.compaction.LARGE": [500],
+    "impl.consensus.storage.journal.DELETED_BYTES_PER_APPEND": [1],
+    "impl.consensus.storage.snapshots._PIECE": [100],
+    "impl.consensus.transport.connections.RECEIPT_BYTES": [300],
+    "impl.embedding.codec.pieces.BATCH_ITEMS": [1, 2],
+    "impl.embedding.codec.pieces.BUDGET": [2, 8],
+    "impl.embedding.codec.pieces.PIECE_BYTES": [8],
+    "impl.embedding.codec.pieces.SPLIT_DEPTH": [2],
+    "impl.embedding.member.checksums.IDLE_INTERVAL_S": [8],
+    "impl.embedding.objects.exactly_once_calls.BATCH_CALLS": [1, 2],
+    "impl.embedding.objects.exactly_once_calls.MAX_OUTSTANDING": [2],
+    "impl.embedding.objects.identities.STEP_PARTS": [1, 3],
+    "impl.embedding.objects.kept_replies.MAX_KEPT_BYTES": [0, 200],
+    "impl.store.data.revisions.MAX_CHANGES": [2],
+    "impl.store.data.revisions.MAX_EVENTS": [30, 300],
+    "impl.store.data.store.BACKGROUND_KEYS": [1],
+    "impl.store.redis.scripts.eval_commands.LONG_REPLY": [1],
+}
+"""Limits that are no fields, by their full name. A third of the examples lowers each."""
 
 
 def draw(random: Random) -> dict[str, float]:
     """Return values for some limits, by path."""
+    chances = (ALWAYS, 1), (SOMETIMES, 0.5), (SELDOM, 0.25), (CONSTANTS, 0.33)
     return {
         path: random.choice(values)
-        for limits, chance in ((ALWAYS, 1), (SOMETIMES, 0.5), (SELDOM, 0.25))
+        for limits, chance in chances
         for path, values in limits.items()
         if random.random() < chance
     }
@@ -112,8 +139,16 @@ def limits_with(drawn: Mapping[str, float]) -> ExampleLimits:
     """Return the limits with these values."""
     limits, defaults = ExampleLimits(), {path: values[0] for path, values in ALWAYS.items()}
     for path, value in {**FIXED, **defaults, **drawn}.items():
-        limits = _with_value(limits, path, value)
+        if path not in CONSTANTS:
+            limits = _with_value(limits, path, value)
     return limits
+
+
+def lower_constants(loop: NetworkLoop, drawn: Mapping[str, float]) -> None:
+    """Set the limits that all machines share, until the simulation ends."""
+    loop.window_bytes = limits_with(drawn).window_bytes
+    for name in drawn.keys() & CONSTANTS:
+        loop.cleanup.enter_context(patch(name, drawn[name]))
 
 
 def _with_value(limits: Any, path: str, value: float) -> Any:

@@ -48,13 +48,14 @@ class LibraryClient:
         operation.databases = frozenset({self.database})
         reply: object
         try:
-            async with asyncio.timeout(cancel_after_s):
+            async with asyncio.timeout(cancel_after_s) as timeout:
                 if request.kind == "transaction":
                     reply = await client.transact(partial(_change, request))
                 else:
                     send = client.write if request.writes else client.read
                     reply = await send(*request.commands[0])
         except TimeoutError:
+            assert timeout.expired(), "impl.client raises TimeoutError for a request"
             reply = Error("UNKNOWN")
         except CommandFailed as error:
             # If one write of a transaction fails, the others take effect, and no result is shown.
@@ -72,6 +73,13 @@ class LibraryClient:
         """Close all connections. A later request opens a new one."""
         while self._clients:
             self._clients.popitem()[1].close()
+
+
+async def use_again(client: Client) -> None:
+    """Check that a client of a healthy cluster still takes a lock, writes and reads."""
+    async with client.lock("used again", timeout_s=REPLY_S) as lease:
+        await client.set("probe", token := b"%d" % lease.token)
+        assert await client.get("probe") == token, "a client that is used again misses its write"
 
 
 async def _change(request: Request, transaction: Transaction) -> list[object]:

@@ -9,6 +9,7 @@ from random import Random
 from typing import Any
 
 import impl.client
+from impl.store.data import revisions
 from impl.store.data.revisions import ALL, Event, Position
 from impl.testing.linearizability.history import History
 from impl.testing.linearizability.requests import Error, Status, shown, status_of
@@ -40,7 +41,7 @@ class Watcher:
 
     async def poll(self, node: ServerNode, random: Random, reads: int) -> None:
         """Read the next changes at a node, and check them. Further reads mostly have to wait."""
-        with suppress(OSError), closing(await Client.connect(node, self._history)) as client:
+        with closing(await Client.connect(node, self._history)) as client:
             for left in reversed(range(reads)):
                 if self._position is None:
                     self._begin_at(await client.ask_unrecorded((b"REVISION",)))
@@ -49,7 +50,7 @@ class Watcher:
                     await self._read(client, self._position, count)
 
     async def _read(self, client: Client, position: Position, count: int) -> None:
-        due = min(count, len(self.unseen()))
+        due = min(count, revisions.MAX_CHANGES, len(self.unseen()))
 
         def note_applied() -> None:
             nonlocal due

@@ -8,17 +8,23 @@ import errno
 import fcntl
 import os
 import threading
+from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
 from unittest.mock import Mock
 
+import apsw
 import pytest
 
+from checked_raft import Replicated, command
 from impl.consensus.background_free import free
-from impl.consensus.storage.files import DirectoryInUse, StorageError, exists, lock
+from impl.consensus.member import open_directory
+from impl.consensus.storage.files import DirectoryInUse, StorageDamaged, StorageError, exists, lock
+from impl.store.config.sources import configure
+from impl.store.redis.scripts.eval_commands import LONG_REPLY
 from impl.testing.faults import failing_calls
 from impl.testing.simulator.clusters import agree
-from tests.support.processes import ROOT
+from tests.support.processes import ROOT, free_port
 
 OF_A_NODE = "consensus", "embedding", "store/server", "store/redis", "store/monitoring"
 MODULES = {"os", "fcntl", "shutil", "socket", "mmap", "select", "subprocess", "tempfile"}
@@ -35,7 +41,19 @@ ELSEWHERE = "os.fsync fcntl.fcntl socket.getaddrinfo"
 NO_FAILURE = "os.close os.access os.getpid os.geteuid os.strerror os.register_at_fork"
 """Linux releases a descriptor even if ``close`` fails, and ``access`` raises nothing."""
 NOT_SIMULATED = "fcntl.ioctl socket.socket socket.socketpair select.poll subprocess.Popen os.dup2"
-"""They need real sockets or processes: those of scripts, of systemd, and of a fork."""
+"""They need real sockets or processes. For those of scripts, the whole exchange fails instead."""
+
+
+@dataclass
+class Tally:
+    """A replicated counter."""
+
+    count: int = 0
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
 
 
 def calls_in_the_source() -> set[str]:
@@ -64,6 +82,7 @@ def test_every_call_in_the_source_can_fail_or_has_a_reason() -> None:
 @pytest.mark.parametrize("seed", range(4))
 def test_a_cluster_recovers_once_calls_stop_failing(run_scenario, monkeypatch, seed) -> None:
     monkeypatch.setattr(failing_calls, "FIRST_CHANCE", 0.1)
+    monkeypatch.setattr(failing_calls, "SHARE_OF_CALLS", 1)
     failures = []
 
     async def scenario(operator, *nodes):
@@ -130,3 +149,43 @@ def test_memory_is_freed_without_a_thread(monkeypatch) -> None:
     monkeypatch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError))
     free(objects := [object()])
     assert objects == []
+
+
+def test_a_long_reply_of_a_script_needs_no_thread(run_scenario) -> None:
+    async def scenario(operator, node, *_):
+        operator.loop.start_default_thread = Mock(side_effect=RuntimeError)
+        script = f"redis.call('INCR', KEYS[1]); return string.rep('x', {LONG_REPLY + 1})"
+        assert await node.ask("EVAL", script, 1, "count") == (LONG_REPLY + 1) * b"x"
+        assert operator.loop.start_default_thread.called
+
+    run_scenario(scenario)
+
+
+def test_a_failed_download_does_not_fail_a_compaction(run_scenario) -> None:
+    async def scenario(_, node, *others):
+        assert await node.ask("SET", "key", "value") == b"OK"
+        node.raft._fetching._fail(StorageError("the snapshot of n2 arrived damaged"))
+        assert b"snapshot_index" in await node.ask("RAFT", "COMPACT")
+
+    run_scenario(scenario)
+
+
+def test_a_member_writes_and_compacts_without_any_thread(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError))
+
+    async def use() -> int:
+        members = {1: f"127.0.0.1:{free_port()}"}
+        async with Replicated(Tally, member=1, members=members, data_dir=tmp_path / "n1") as own:
+            await own.call(Tally.add)
+            await own.compact()
+            return await own.call(Tally.add)
+
+    assert asyncio.run(asyncio.wait_for(use(), 20)) == 2
+
+
+def test_a_journal_that_cannot_be_created_is_not_corrupt(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(apsw, "Connection", Mock(side_effect=apsw.CantOpenError("no descriptor")))
+    flags = {"member": "1", "members": "1=127.0.0.1:1", "data_dir": str(tmp_path / "n1")}
+    with pytest.raises(StorageError, match="no descriptor") as failure:
+        open_directory(configure(flags, {}, None).settings)
+    assert not isinstance(failure.value, StorageDamaged)
