@@ -11,7 +11,7 @@ from model_check.cli.select_model import select_model
 
 def property_list(options: ModelOptions) -> str:
     """List all properties and goals of Raft, or those of the model that the flags select."""
-    is_selected = options.model or options.raft_arguments()
+    is_selected = options.model or options.node or options.raft_arguments()
     lines: list[str] = []
     for heading, sentence in _of_model(options) if is_selected else _of_raft():
         text = fill(" ".join(sentence.split()), 100, initial_indent="  ", subsequent_indent="  ")

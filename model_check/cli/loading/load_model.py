@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from types import ModuleType
 from typing import Any
 
@@ -46,10 +46,27 @@ def load_model(location: str, settings: Sequence[str]) -> AnyModel:
     return validated(model)
 
 
-def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
-    """Instantiate a model. Each setting is an argument, a class attribute or a module constant."""
-    is_factory = callable(found) and not isinstance(found, Model)
-    parameters = inspect.signature(found).parameters if is_factory else {}
+def load_node(location: str, settings: Sequence[str]) -> Any:
+    """Load the class or function ``FILE.py:NAME`` that starts a node, with these settings."""
+    path, _, name = location.rpartition(":")
+    if not path or location.endswith(".py"):
+        raise UsageError(f"--node {location}: give a file and a class, as in FILE.py:NAME")
+    try:
+        module = read(path, values := split_settings(settings))
+    except FAULTS as error:  # the user's file may raise anything
+        raise UsageError(f"--node {location}: {in_one_line(error)}") from None
+    if module is None:
+        raise UsageError(f"--node {location}: there is no Python file {path}")
+    if not callable(start := getattr(module, name, None)):
+        raise UsageError(f"--node {location}: {path} has no class {name}")
+    _apply_settings(module, start, values, {})
+    return start
+
+
+def _apply_settings(
+    module: ModuleType, found: Any, settings: dict[str, str], parameters: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Set the class attributes and module constants, and return the values of all settings."""
     parsed = {}
     for name, text in settings.items():
         owner = next((owner for owner in (found, module) if hasattr(owner, name)), None)
@@ -62,6 +79,14 @@ def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> An
         else:
             parsed[name] = parse_value(name, text, getattr(owner, name))
             setattr(owner, name, parsed[name])
+    return parsed
+
+
+def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
+    """Instantiate a model. Each setting is an argument, a class attribute or a module constant."""
+    is_factory = callable(found) and not isinstance(found, Model)
+    parameters = inspect.signature(found).parameters if is_factory else {}
+    parsed = _apply_settings(module, found, settings, parameters)
     arguments = {name: value for name, value in parsed.items() if name in parameters}
     model = found(**arguments) if is_factory else found
     if settings and isinstance(model, Model):

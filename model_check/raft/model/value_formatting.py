@@ -129,3 +129,12 @@ class Notation(Model[State, Any, Any, Any]):
                 return server.durable_index == end
             case _:
                 return False
+
+
+class _OnlyNotation(Notation):
+    def initial_states(self) -> list[tuple[State, ...]]:
+        return []
+
+
+show_in_raft = _OnlyNotation().show
+"""Formats a value of ``spec`` outside a model of it."""

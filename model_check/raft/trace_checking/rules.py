@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from model_check.raft.trace_checking.comparisons import Comparison, Observation, change_of_log
-from model_check.raft.trace_checking.nodes import Transition
+from model_check.raft.trace_checking.lines import Line
+from model_check.raft.trace_checking.nodes import Seen, Transition
 from spec._util.fast_replace import replace
+from spec.invariants import leader_append_only
 from spec.log import term_at
 from spec.properties.elections import one_vote_per_term, term_never_decreases
 from spec.properties.history_variables import leads_on, led
 from spec.properties.logs import commit_by_current_term, committed_never_cut, current_term_never_cut
+from spec.state import Index, Server
 
 
 class NodeRules:
@@ -46,3 +49,13 @@ class NodeRules:
     def finish(self) -> list[Comparison]:
         """Return the comparisons that need the names of all nodes."""
         return self._votes_for_0 if "0" in self._nodes else []
+
+
+def verdicts_on_step(before: Server, after: Server) -> dict[str, bool | None]:
+    """Return what the rules of one node and Leader Append-Only say of one step, by their names."""
+    old, new = (
+        Seen(Line("", 0, ""), "", server, server.commit_index) for server in (before, after)
+    )
+    transition = Transition(old, new, Index(1))
+    comparisons = *NodeRules(()).add(transition), change_of_log(leader_append_only, transition)
+    return {each.predicate.__name__: each.holds() for each in comparisons}

@@ -1,0 +1,215 @@
+"""Save any graph of objects as nested tuples, which are equal if the graphs are alike.
+
+``pickle`` would give different bytes for equal strings and sets, and so several states for one. An
+object is taken apart as ``pickle`` does it, though, so ``__getstate__`` and ``__reduce__`` apply.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from enum import Enum
+from functools import partial
+from types import CellType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+from model_check.core.errors import first_line
+from model_check.core.values import PLAIN, show
+
+Saved = Any
+"""A plain value, or a tuple that begins with its kind: a container, ``object``, or one of these."""
+SEEN, SAME, CONSTANT = range(3)
+"""A second reference to an object; one that needs no copy; and one of a module or a class."""
+UNCOPIED = bool, float, type, Enum, ModuleType, logging.Logger
+
+
+class Unsavable(Exception):
+    """A value cannot be copied."""
+
+    place = ""
+    """The attributes and keys that lead to it."""
+
+
+class Saver:
+    """Saves and restores values. Those of a module or a class are not copied, and must stay."""
+
+    def __init__(self) -> None:
+        self._constants: dict[int, tuple[str, object]] = {}
+        self._owners: set[object] = set()
+        self._watched: dict[int, Saved] = {}
+        self._makers: dict[object, Callable[..., object]] = {}
+
+    def keep(self, name: str, value: object) -> None:
+        """Let a value stay the same object in every copy, whatever happens to it."""
+        self._constants[id(value)], self._watched[id(value)] = (name, value), None
+
+    def keep_constants_of(self, kind: Any) -> None:
+        """Keep the values of a class and of its module, since code may compare them with ``is``."""
+        for owner in *getattr(kind, "__mro__", ()), sys.modules.get(kind.__module__):
+            if owner is not None and owner not in self._owners:
+                self._owners.add(owner)
+                for name, value in [*vars(owner).items()]:
+                    if not name.startswith("_") or name[1:2].isupper():
+                        self._keep_attribute(owner, name, value)
+
+    def _keep_attribute(self, owner: Any, name: str, value: object) -> None:
+        is_class = isinstance(owner, type)
+        if not (type(value) in PLAIN or callable(value) or isinstance(value, (tuple, *UNCOPIED))):
+            full_name = f"{owner.__name__}.{name}" if is_class else name
+            self._constants.setdefault(id(value), (full_name, value))
+            if is_class and isinstance(value, list | dict | set):  # methods reach it through self
+                self._watch(value)
+
+    def _watch(self, constant: object) -> None:
+        if id(constant) not in self._watched:
+            self._watched[id(constant)] = None
+            with suppress(Unsavable):  # such as a lock, which holds no state between two steps
+                self._watched[id(constant)] = self._save_new(constant, {})
+
+    def changed_constant(self) -> str:
+        """Return the name of a constant that saved values refer to and that has changed, or ""."""
+        for key, saved in [*self._watched.items()]:
+            name, value = self._constants[key]
+            if saved is not None and self._save_new(value, {}) != saved:
+                return name
+        return ""
+
+    def save(self, value: Any, seen: dict[int, tuple[int, object]] | None = None) -> Saved:
+        """Return a value as nested tuples. Raises ``Unsavable``."""
+        kind, seen = type(value), {} if seen is None else seen
+        if kind in PLAIN:
+            return value
+        if kind is tuple or (isinstance(value, tuple) and hasattr(value, "_fields")):
+            return tuple, kind, tuple([self.save(item, seen) for item in value])
+        if id(value) in seen:
+            return SEEN, seen[id(value)][0]
+        if kind not in (list, dict, set):
+            is_global = kind is FunctionType and "<" not in value.__qualname__
+            if is_global or isinstance(value, UNCOPIED):
+                return SAME, kind, value
+            self.keep_constants_of(kind)
+        if id(value) in self._constants:
+            self._watch(value)
+            return CONSTANT, id(value), self._constants[id(value)][0]
+        return self._save_new(value, seen)
+
+    def _save_new(self, value: Any, seen: dict[int, tuple[int, object]]) -> Saved:
+        kind = type(value)
+        seen[id(value)] = len(seen), value  # which keeps a temporary object's ID from being reused
+        if kind is list:
+            return list, tuple([self.save(item, seen) for item in value])
+        if kind is set or kind is frozenset:
+            return kind, tuple([self.save(item, seen) for item in sorted(value, key=repr)])
+        if kind is dict:
+            pairs = []
+            for key, item in value.items():
+                try:
+                    pairs.append((self.save(key, seen), self.save(item, seen)))
+                except Unsavable as error:
+                    error.place = _step(key) + error.place
+                    raise
+            return dict, tuple(pairs)
+        make, *parts = self._recipe(value)
+        return object, make, kind, *[self.save(part, seen) for part in parts]
+
+    def _recipe(self, value: Any) -> tuple[Any, ...]:
+        """Return a function that makes an object; its arguments, state, items and pairs."""
+        try:
+            if isinstance(value, MethodType):
+                return MethodType, (value.__func__, value.__self__), None, (), ()
+            if isinstance(value, CellType):
+                return CellType, (), (None, {"cell_contents": value.cell_contents}), (), ()
+            if isinstance(value, FunctionType):
+                code = value.__code__
+                make = self._makers.setdefault(code, partial(FunctionType, code, value.__globals__))
+                state = vars(value), {"__kwdefaults__": value.__kwdefaults__}
+                return make, (value.__name__, value.__defaults__, value.__closure__), state, (), ()
+            if isinstance(reduced := value.__reduce_ex__(4), str):  # a built-in function
+                return self._makers.setdefault(value, lambda: value), (), None, (), ()
+        except Exception as error:
+            raise Unsavable(first_line(error)) from None
+        make, arguments, state, items, pairs = (*reduced, None, None, None)[:5]
+        return make, arguments, state, tuple(items or ()), tuple(pairs or ())
+
+    def restore(self, saved: Saved, made: list[Any] | None = None) -> Any:
+        """Return a new copy of a saved value."""
+        if type(saved) is not tuple:
+            return saved
+        kind, made = saved[0], [] if made is None else made
+        if kind is tuple:
+            return tuple.__new__(saved[1], [self.restore(item, made) for item in saved[2]])
+        if kind is dict:
+            made.append(value := dict[Any, Any]())
+            for key, item in saved[1]:
+                key = self.restore(key, made)
+                value[key] = self.restore(item, made)
+            return value
+        if kind is list:
+            made.append(items := list[Any]())
+            items += [self.restore(item, made) for item in saved[1]]
+            return items
+        if kind == SEEN:
+            return made[saved[1]]
+        if kind in (SAME, CONSTANT):
+            return saved[2] if kind == SAME else self._constants[saved[1]][1]
+        return self._restore_new(saved, made)
+
+    def _restore_new(self, saved: Saved, made: list[Any]) -> Any:
+        number = len(made)
+        made.append(None)
+        if saved[0] is not object:
+            made[number] = saved[0]([self.restore(item, made) for item in saved[1]])
+            return made[number]
+        value = made[number] = saved[1](*self.restore(saved[3], made))
+        state, items, pairs = [self.restore(part, made) for part in saved[4:]]
+        if state is not None and hasattr(type(value), "__setstate__"):
+            value.__setstate__(state)
+        elif state is not None:
+            attributes, slots = state if isinstance(state, tuple) else (state, {})
+            if attributes:
+                vars(value).update(attributes)
+            for name, item in slots.items():
+                object.__setattr__(value, name, item)
+        for item in items:
+            value.append(item)
+        for key, item in pairs:
+            value[key] = item
+        return value
+
+
+def place_of_difference(one: Saved, other: Saved) -> str:
+    """Return the attributes and keys that lead to the first part in which two values differ."""
+    if type(one) is not tuple or type(other) is not tuple:
+        return ""
+    if one[:1] == other[:1] == (dict,):
+        for (key, item), pair in zip(one[1], other[1], strict=False):
+            if (key, item) != pair:
+                return _step(key) + place_of_difference(item, pair[1]) if key == pair[0] else ""
+        return ""
+    unequal = ((a, b) for a, b in zip(one, other, strict=False) if a != b)
+    return place_of_difference(*next(unequal, (None, None)))
+
+
+def text_of(saved: Saved) -> str:
+    """Format a saved value. Unlike a ``repr``, the text is the same in every process."""
+    if type(saved) is not tuple:
+        return show(saved)
+    kind, *parts = saved
+    if kind is dict:
+        return ", ".join(f"{text_of(key)}={text_of(item)}" for key, item in parts[0]).join("{}")
+    if kind is object:
+        name, filled = parts[1].__name__, [part for part in parts[3:] if part not in _EMPTY]
+        return f"{name}({', '.join(text_of(part).strip('{}') for part in filled or parts[2:3])})"
+    if kind in (SEEN, SAME, CONSTANT):
+        return "..." if kind == SEEN else show(parts[-1])
+    name = parts[0].__name__ if kind is tuple and parts[0] is not tuple else ""
+    return name + ", ".join(map(text_of, parts[-1])).join("()" if kind is tuple else "[]")
+
+
+_EMPTY = None, (tuple, tuple, ())
+
+
+def _step(key: object) -> str:
+    return f".{key}" if isinstance(key, str) and key.isidentifier() else f"[{key!r}]"

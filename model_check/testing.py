@@ -1,0 +1,12 @@
+"""Test another Raft in Python with Hypothesis. It needs the extra ``testing``."""
+
+from importlib.util import find_spec
+
+__all__ = ["raft_machine"]
+
+if find_spec("hypothesis") is None:
+    raise ImportError(
+        "model_check.testing needs Hypothesis: in the clone, run pip install '.[testing]'"
+    )
+
+from model_check.raft.foreign_node.machine import raft_machine

@@ -1,0 +1,293 @@
+"""Another Raft with five methods: under ``raft_machine``, and as the model of ``--node``."""
+
+from __future__ import annotations
+
+import logging
+import pickle
+import runpy
+from collections import OrderedDict, deque
+
+import pytest
+from hypothesis import Phase, given, seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import run_state_machine_as_test
+
+from examples.my_raft import MyNode
+from model_check import ModelError, RaftNode
+from model_check.cli.command_line import main
+from model_check.cli.common_flags import parse
+from model_check.cli.explore import Options, explorer_of, flags
+from model_check.raft.foreign_node.saving import Saver
+from model_check.testing import raft_machine
+from tests.support.checker import foreign_nodes
+from tests.support.checker.foreign_nodes import BUGS, EMPTY_HEARTBEATS, OWN_TAIL, edited
+
+EXAMPLE = "examples.my_raft:MyNode"
+STYLES = "Ornate", "Extended", "SharesItsLog"
+IN_INIT = "        self.commit = 0\n"
+IN_HEARTBEAT = "        for peer in self.next_index:\n"
+
+
+@pytest.fixture(autouse=True)
+def _keep_logging():
+    yield
+    logging.disable(logging.NOTSET)
+
+
+def run_machine(node, examples=300, phases=(Phase.generate,), **options):
+    machine = raft_machine(node, **options)
+    chosen = settings(
+        machine.TestCase.settings, max_examples=examples, phases=phases, database=None
+    )
+    run_state_machine_as_test(seed(1)(machine), settings=chosen)
+
+
+def node_with(folder, *patches):
+    return runpy.run_path(str(edited(folder, *patches)))["MyNode"]
+
+
+def check(capsys, node, *more):
+    code = main([*more, "--node", f"{node}" if isinstance(node, str) else f"{node}:MyNode"])
+    return code, "".join(capsys.readouterr())
+
+
+def before(text, line):
+    return text, f"        {line}\n{text}"
+
+
+# --- Correct nodes ------------------------------------------------------------------------------
+
+
+def test_the_example_has_the_methods_of_the_protocol():
+    assert {name for name in vars(RaftNode) if not name.startswith("_")} <= vars(MyNode).keys()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("node", [MyNode, *(getattr(foreign_nodes, name) for name in STYLES)])
+def test_a_correct_node_passes_the_stateful_test(node):
+    run_machine(node, examples=60)
+
+
+@pytest.mark.slow
+def test_the_example_is_exhausted_and_every_property_applies(capsys):
+    code, text = check(capsys, EXAMPLE)
+    assert (code, "12 of 12 properties hold" in text, "(exhausted)" in text) == (0, True, True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("style", STYLES)
+def test_another_style_is_exhausted_in_silence(style, capsys):
+    node = f"tests.support.checker.foreign_nodes:{style}"
+    code, text = check(capsys, node, "--terms", "1", "--log-length", "2")
+    assert (code, "timeout" in text) == (0, False), text
+
+
+@pytest.mark.slow
+def test_the_style_does_not_change_the_number_of_states(capsys):
+    def states(node):
+        return check(capsys, node, "--terms", "1")[1].partition("\nstates ")[2].split()[0]
+
+    assert states(EXAMPLE) == states("tests.support.checker.foreign_nodes:Ornate")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("patch", [OWN_TAIL, EMPTY_HEARTBEATS])
+def test_each_half_of_the_last_bug_is_harmless(patch, tmp_path):
+    run_machine(node_with(tmp_path, patch), examples=100)
+
+
+# --- Bugs ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_stateful_test_finds_each_bug(bug, tmp_path):
+    with pytest.raises(AssertionError, match=r"(?s)is (violated|broken).*Timeline"):
+        run_machine(node_with(tmp_path, *BUGS[bug]), examples=1000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "bounds", "violated"),
+    [
+        ("the vote is not saved", "", "one_vote_per_term"),
+        ("a stale vote counts", "", "leader_has_majority"),
+        ("a heartbeat clears the vote", "", "one_vote_per_term"),
+        ("a late request cuts the log", "", "current_term_never_cut"),
+        ("a reply counts for the whole log", "--log-length 2", "leader_completeness"),
+        ("a vote counts twice", "--servers 4 --terms 1 --log-length 0", "leader_has_majority"),
+        ("Figure 8", "", "commit_by_current_term"),
+    ],
+)
+def test_the_search_finds_a_bug(bug, bounds, violated, tmp_path, capsys):
+    code, text = check(capsys, edited(tmp_path, *BUGS[bug]), *bounds.split())
+    assert (code, f"({violated}) is violated" in text) == (12, True)
+
+
+def test_the_search_finds_a_vote_for_a_stale_log(tmp_path, capsys):
+    code, text = check(capsys, edited(tmp_path, ("if is_up_to_date and ", "if ")))
+    assert (code, "(vote_for_up_to_date_log) is violated" in text) == (12, True)
+
+
+def test_a_log_that_is_copied_from_the_disk_needs_saving(tmp_path, capsys):
+    patch = "vote=self.vote, log=list(self.log))", "vote=self.vote)"
+    assert check(capsys, edited(tmp_path, patch))[0] == 12
+
+
+@pytest.mark.slow
+def test_a_failure_is_shrunk_to_a_short_timeline(tmp_path):
+    node = node_with(tmp_path, *BUGS["the vote is not saved"])
+    with pytest.raises(AssertionError) as failure:
+        run_machine(node, phases=(Phase.generate, Phase.shrink))
+    heading, _, timeline = str(failure.value).partition("Timeline, with 3 servers:\n")
+    assert "One vote a term" in heading
+    assert timeline.endswith("forgets its vote")
+    assert len(timeline.splitlines()) < 25
+
+
+def test_an_exception_is_a_counterexample(tmp_path, capsys):
+    patch = "prev > len(self.log) or self.term_at(prev)", "self.term_at(prev)"
+    code, text = check(capsys, edited(tmp_path, patch))
+    assert (code, "IndexError" in text, "node.py, line" in text) == (12, True, True)
+    with pytest.raises(IndexError) as failure:
+        run_machine(node_with(tmp_path, patch))
+    assert any("Timeline" in note for note in failure.value.__notes__)
+
+
+@pytest.mark.parametrize(
+    ("patch", "cause"),
+    [
+        (("for peer in self.peers:", "for peer in []:"), "does not call send"),
+        (('"role": self.role', '"role": self.role[0]'), 'is the leader\'s, write "leader"'),
+        (("self.votes.add(source)", "pass"), "does not grant or count votes"),
+        (("self.log.append((self.term, command))", "pass"), "propose\\(\\) adds nothing"),
+        (("self.log[prev:]", "[]"), "the followers get no entry"),
+        (('"commit": self.commit', '"commit": 0'), 'no "commit" reaches'),
+    ],
+)
+def test_a_node_that_achieves_nothing_fails_with_the_likely_cause(patch, cause, tmp_path, capsys):
+    with pytest.raises(AssertionError, match=cause):
+        run_machine(node_with(tmp_path, patch), examples=2)
+    code, text = check(capsys, edited(tmp_path, patch), "--terms", "1")
+    assert (code, cause.replace("\\", "") in " ".join(text.split())) == (3, True), text
+
+
+# --- Refusals -----------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("patches", "words"),
+    [
+        ([before(IN_INIT, "self.guard = {'a': __import__('threading').Lock()}")], "self.guard.a "),
+        (
+            [before(IN_HEARTBEAT, "self.due = __import__('time').time_ns()")],
+            "self.due of MyNode is",
+        ),
+        ([before(IN_INIT, "self.due = __import__('random').random()")], "not deterministic"),
+        ([before(IN_INIT, "self.n = 0"), before(IN_HEARTBEAT, "self.n += 1")], "self.n of MyNode"),
+        (
+            [
+                before(IN_HEARTBEAT, "self.seen.add(self.name)"),
+                ("    def become", "    seen = set()\n    def become"),
+            ],
+            "all nodes share MyNode.seen",
+        ),
+        ([("def heartbeat", "async def heartbeat")], "needs a method heartbeat"),
+        ([('"commit":', '"commit_index":')], "state() has 'commit_index'"),
+        ([('"vote": self.vote', '"vote": 1')], "give a name, or None"),
+        ([('"term": self.term', '"term": "one"')], "Expected `int"),
+        ([("self, name: str, peers", "self, peers")], "MyNode(name, peers, disk, send) raised"),
+    ],
+)
+def test_a_node_that_cannot_be_checked_is_refused_in_one_line(patches, words, tmp_path, capsys):
+    code, text = check(capsys, edited(tmp_path, *patches), "--quiet")
+    assert (code, words in text, text.count("\n")) == (2, True, 1), text
+
+
+def test_the_stateful_test_takes_what_cannot_be_saved(tmp_path):
+    patch = before(IN_INIT, "self.guard = __import__('threading').Lock()")
+    run_machine(node_with(tmp_path, patch), examples=3)
+    with pytest.raises(ModelError, match="lacks 'commit'"):
+        run_machine(node_with(tmp_path, ('"commit": self.commit, ', "")), examples=3)
+
+
+def test_an_attribute_can_be_left_out(tmp_path, capsys):
+    state = "    def __getstate__(self):\n        return vars(self) | {'n': 0}\n\n    def become"
+    patches = before(IN_INIT, "self.n = 0"), before(IN_HEARTBEAT, "self.n += 1")
+    node = edited(tmp_path, *patches, ("    def become", state))
+    assert check(capsys, node, "--terms", "1")[0] == 0
+
+
+@pytest.mark.parametrize(
+    "words", ["--with snapshot", "--profile server", "--mutant B01", "--variant", "--set NONE=1"]
+)
+def test_a_flag_of_our_own_raft_is_refused(words, capsys):
+    code, text = check(capsys, EXAMPLE, *words.split())
+    assert (code, text.count("\n")) == (2, 1), text
+
+
+# --- Other commands -----------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+def test_a_counterexample_is_drawn_rerun_and_explored(tmp_path, capsys):
+    node = edited(tmp_path, *BUGS["Figure 8"])
+    for name in ("run.svg", "run.logs.svg", "run.itf.json", "run.json", "test_run.py"):
+        assert check(capsys, node, "--trace", str(tmp_path / name))[0] == 12
+    assert "becomes leader of term 2" in (tmp_path / "run.svg").read_text("utf-8")
+    assert "commit_by_current_term" in (tmp_path / "run.logs.svg").read_text("utf-8")
+    page = explorer_of(
+        parse(Options, flags, ["--node", f"{node}:MyNode", str(tmp_path / "run.json")])
+    )
+    assert "Commit only by an entry" in str(page.answer({}))
+    test = runpy.run_path(str(tmp_path / "test_run.py"))["test_commit_by_current_term"]
+    with pytest.raises(AssertionError):
+        test()
+    edited(tmp_path)
+    test()
+
+
+@pytest.mark.slow
+def test_random_walks_find_a_bug(tmp_path, capsys):
+    walks = "simulate", "--seed", "1", "--runs", "30"
+    assert check(capsys, EXAMPLE, *walks)[0] == 0
+    assert check(capsys, edited(tmp_path, *BUGS["the vote is not saved"]), *walks)[0] == 12
+
+
+# --- Saving -------------------------------------------------------------------------------------
+
+
+@st.composite
+def graphs(draw):
+    """Return a list of containers, which hold plain values and each other."""
+    makers = st.sampled_from([list, dict, deque, OrderedDict, lambda: foreign_nodes.Link(0)])
+    nodes = [make() for make in draw(st.lists(makers, min_size=1, max_size=5))]
+    plain = st.sampled_from([0, 1, True, 1.0, "a", b"a", None, (), foreign_nodes.Kind.vote])
+    for node in nodes:
+        for number in range(draw(st.integers(0, 3))):
+            value = draw(plain | st.sampled_from(range(len(nodes))).map(nodes.__getitem__))
+            value = (value, 7) if draw(st.booleans()) else value
+            if isinstance(node, dict):
+                node[number] = value
+            else:
+                getattr(node, "waiting", node).append(value)
+    return nodes
+
+
+@settings(max_examples=200, derandomize=True, database=None)
+@given(graphs())
+def test_a_restored_graph_is_like_a_copy_by_pickle(graph):
+    def shape(value, seen):
+        if not isinstance(value, list | dict | deque | tuple | foreign_nodes.Link):
+            return type(value), value
+        if not isinstance(value, tuple):
+            if id(value) in seen:
+                return seen[id(value)]
+            seen[id(value)] = len(seen)
+        parts = value.values() if isinstance(value, dict) else getattr(value, "waiting", value)
+        return type(value), [shape(part, seen) for part in parts]
+
+    saver = Saver()
+    restored = saver.restore(saved := saver.save(graph))
+    assert shape(restored, {}) == shape(pickle.loads(pickle.dumps(graph)), {})
+    assert saver.save(restored) == saved
