@@ -16,11 +16,14 @@ from __future__ import annotations
 import json
 import random
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import compress
 from typing import Any
 
+from model_check.channels.network import initial_messages
 from model_check.channels.shared_memory import Threads, Turn
 from model_check.core.errors import ModelError
 from model_check.core.values import Content, names_in
@@ -28,7 +31,7 @@ from model_check.model import AnyModel, Omission
 from model_check.reporting.exit_codes import never_applied
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.json_values import matches, to_json
+from model_check.runs.json_values import matches, scalars_in, to_json
 from model_check.runs.stepper import Stepper, scope_of_runs
 
 PROCESS_KEYS = "node", "process", "thread"
@@ -72,6 +75,11 @@ class Validation:
         self.mismatch = ""
         """The first line that no run matches, with the reason."""
         self._names_seen: set[str] = set()
+        self._sent_with: defaultdict[object, set[Content]] = defaultdict(set)
+        """Each (sender, receiver, message) of any run, by the scalars with which a log names it."""
+        for path in self.paths:
+            for sent in initial_messages(model, path.initial):
+                self._note_sent(*sent)
 
     def run(self, log: Iterable[str], skip: Sequence[re.Pattern[str]] = ()) -> None:
         """Take a step for each line, until no run matches or all violate a property."""
@@ -104,9 +112,31 @@ class Validation:
         first, *others = (path.idle() for path in self.paths)
         return never_applied([name for name in first if all(name in idle for idle in others)])
 
+    def _note_sent(self, source: int, target: int, message: object) -> None:
+        names = _names_of(self.model, message, self.model.kind_of_message(message))
+        self._names_seen.update(name for name in names if isinstance(name, str))
+        for scalar in {*scalars_in(names[1:]), *map(self.model.show, names)}:
+            self._sent_with[scalar].add(Content((source, target, message)))
+
+    def _messages_named(self, line: Line) -> set[Content] | None:
+        """Return the messages that have the rarest scalar of a line's step; ``None`` for all."""
+        scalars = scalars_in(line.values[line.step]) if line.step else ()
+        return min((self._sent_with.get(one, set()) for one in scalars), key=len, default=None)
+
     def _follow(self, line: Line) -> None:
-        candidates = [(path, step) for path in self.paths for step, _ in path.choices()]
-        compared = [_comparable(self.model, line, step) for _, step in candidates]
+        # Every message of the run may still arrive, so trying all at each line is quadratic.
+        # All are needed only to explain a line, or to tell whether some step knows a key.
+        for among in (self._messages_named(line), None):
+            candidates = [
+                (path, step)
+                for path in self.paths
+                for step, _ in path.choices(path.network.arriving(among=among))
+            ]
+            compared = [_comparable(self.model, line, step) for _, step in candidates]
+            fits = [_first_mismatch(self.model, line, one) is None for one in compared]
+            known = {key for one in compared for key in one}
+            if among is None or (any(fits) and line.values.keys() <= {*known, *self.unchecked}):
+                break
         if line.step:
             self._names_seen |= {
                 n for one in compared for n in one[line.step] if isinstance(n, str)
@@ -116,11 +146,14 @@ class Validation:
             return
         if not line.process and not line.step:
             raise _unrecognised_line(line)
-        found: dict[Content, Stepper] = {}
-        for (path, step), expected in zip(candidates, compared, strict=True):
-            if _first_mismatch(self.model, line, expected) is None:
-                longer = path.after(step)
-                found.setdefault(Content((longer.content(), bool(longer.violations))), longer)
+        found: dict[Content | None, Stepper] = {}
+        is_ambiguous = sum(fits) > 1
+        for path, step in compress(candidates, fits):
+            longer = path.after(step)
+            key = Content((longer.content(), bool(longer.violations))) if is_ambiguous else None
+            found.setdefault(key, longer)
+            for send in step.outcome.sends if step.outcome else ():
+                self._note_sent(step.process, *send)
         if len(found) > MAX_RUNS:
             raise ModelError(
                 f"line {line.number}: over {MAX_RUNS} runs of the model match the log; "
@@ -130,7 +163,6 @@ class Validation:
             self.mismatch = _explain(self.model, line, [step for _, step in candidates])
             return
         self.steps += 1
-        known = {key for one in compared for key in one}
         self.unchecked |= dict.fromkeys(key for key in line.values if key not in known)
         self.paths = [path for path in found.values() if not path.violations] or [*found.values()]
 
@@ -229,6 +261,10 @@ def _step_names(model: AnyModel, step: TraceStep) -> list[Any]:
     """Return the action or the message of a step, and then the other names that a log may use."""
     cause = step.what
     kind = model.kind_of_action(cause) if step.source is None else model.kind_of_message(cause)
+    return _names_of(model, cause, kind)
+
+
+def _names_of(model: AnyModel, cause: Any, kind: str) -> list[Any]:
     value = cause.choice if isinstance(cause, Turn) else cause
     texts = [kind, kind.removeprefix("deliver "), model.show(cause), model.label(cause)]
     return [value, to_json(value), *texts]

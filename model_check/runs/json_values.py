@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from enum import Enum
 from typing import Any
 
@@ -48,3 +48,12 @@ def to_json(value: object) -> Any:
         case Sequence() if not isinstance(value, str | bytes):
             return [*map(to_json, value)]
     return value if isinstance(value, str | int | float | None) else str(value)
+
+
+def scalars_in(logged: Any) -> Iterator[object]:
+    """Yield the scalars of a JSON value. If it ``matches`` a value, ``to_json`` gives them all."""
+    if isinstance(logged, dict | list):
+        for part in logged.values() if isinstance(logged, dict) else logged:
+            yield from scalars_in(part)
+    else:
+        yield logged

@@ -48,7 +48,7 @@ def minimised(walk: Stepper) -> Trace:
     size = max(len(best.steps) // 2, 1)
     while True:
         shorter = _without_some(best, prop, size)
-        if shorter is not None:
+        if len(shorter.steps) < len(best.steps):
             best = shorter
         elif size == 1:
             return best.trace()
@@ -56,16 +56,21 @@ def minimised(walk: Stepper) -> Trace:
             size //= 2
 
 
-def _without_some(walk: Stepper, prop: Property, size: int) -> Stepper | None:
-    """Return the walk without ``size`` consecutive steps, if it still violates the property."""
-    for first in range(len(walk.steps) - size, -1, -1):
-        shorter = Stepper(walk.model, walk.initial, [prop])
-        for step in (*walk.steps[:first], *walk.steps[first + size :]):
+def _without_some(walk: Stepper, prop: Property, size: int) -> Stepper:
+    """Go through a walk once, and drop each ``size`` steps that its violation does not need."""
+    kept, steps = Stepper(walk.model, walk.initial, [prop]), walk.steps
+    while not kept.violation and (at := len(kept.steps)) < len(steps):
+        shorter = kept.copy()
+        for step in steps[at + size :]:
             if again := shorter.again(step):
                 shorter.take(again)
-            if shorter.violation and len(shorter.steps) < len(walk.steps):
-                return shorter
-    return None
+            if shorter.violation:
+                steps = shorter.steps
+                break
+        else:
+            for step in steps[at : at + size]:
+                kept.take(step)
+    return kept
 
 
 def without_needless_sends(walk: Stepper) -> Trace:
