@@ -80,7 +80,7 @@ const Explorer = {
     const shown = at < data.begun ? past : this.displayed();
     byId("processes").ariaBusy = shown.path !== this.now.path; // it offers another state's steps
     if (shown.path !== this.now.path) {
-      const loaded = shown === past ? past : await this.load(this.address(shown));
+      const loaded = shown === past ? past : await this.load(`${this.address(shown)}&only=choices`);
       await released();
       if (Run.at !== at || Run.data !== data) return;
       this.now = loaded ?? past;
@@ -148,8 +148,8 @@ const Explorer = {
     fill("links", links);
     const idle = element("details");
     idle.append(element("summary", "duplicate deliveries, and actions that change nothing"));
-    for (const choice of this.now.choices.filter((one) => this.isFolded(one) && this.isOpen(one)))
-      idle.append(this.button(choice, ` to ${lanes[choice.process]}`));
+    const folded = this.now.choices.filter((one) => this.isFolded(one) && this.isOpen(one));
+    idle.append(...folded.map((choice) => this.button(choice, ` to ${lanes[choice.process]}`)));
     const begin = initial.map((setup) =>
       button(setup, () => this.open(this.address({ setup, path: "" }), true)),
     );

@@ -23,6 +23,19 @@ const released = async () => {
 };
 const button = (text, onclick, className) =>
   Object.assign(element("button", text, className), { onclick });
+// Gives a group of SVG one child for each item, and calls `update` with each pair.
+const patch = (group, items, update) => {
+  const children = [...group.children];
+  for (const child of children.splice(items.length)) child.remove();
+  items.forEach((item, at) => {
+    const made = children[at] ?? document.createElementNS("http://www.w3.org/2000/svg", "g");
+    update(made, item);
+    if (!children[at]) group.append(made);
+  });
+};
+const setMarkup = (group, markup) => {
+  if (group.markup !== markup) group.innerHTML = group.markup = markup;
+};
 const MAX_COLUMNS = 8; // in longer logs, adjacent equal entries share a column
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
 
@@ -39,13 +52,7 @@ const Run = {
     byId("name").textContent = data.name;
     const [title = "", ...why] = data.verdict; // repeated here: the diagram is too wide for phones
     byId("verdict").replaceChildren(title, ...why.map((line) => element("span", line)));
-    byId("diagram").innerHTML = data.svg; // made by the checker, which has escaped all texts
-    const drawn = byId("diagram").firstChild; // it shrinks a little, rather than scroll sideways
-    drawn.style.minWidth = `${0.75 * drawn.viewBox.baseVal.width}px`;
-    const names = byId("diagram").querySelectorAll(".head"); // pinned above the scrolling diagram
-    const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
-    drawn.insertAdjacentHTML("beforeend", strip);
-    byId("heads").append(...names);
+    this.draw(data.frame, data.layers);
     const symbols = data.legend.map(([caption, symbol]) => {
       const item = element("span", caption);
       item.insertAdjacentHTML("afterbegin", `<svg class="run" viewBox="-1 -11 44 22">${symbol}</svg>`);
@@ -56,6 +63,31 @@ const Run = {
     notation.append(element("summary", "Notation"), `${rows} ${data.notation}`);
     byId("legend").replaceChildren(...symbols, notation);
     this.go(at ?? data.steps.length);
+  },
+
+  // Redraws only the parts that differ from those on the screen: a long run has thousands.
+  // The checker has made all parts, and has escaped their texts.
+  draw(frame, layers) {
+    const holder = element("div");
+    holder.innerHTML = frame;
+    const fresh = holder.firstChild;
+    if (!byId("layers")) byId("diagram").replaceChildren(fresh.cloneNode(true));
+    const [drawn, kept] = [byId("diagram").firstChild, byId("layers")];
+    for (const { name, value } of fresh.attributes)
+      if (drawn.getAttribute(name) !== value) drawn.setAttribute(name, value);
+    drawn.style.minWidth = `${0.75 * drawn.viewBox.baseVal.width}px`; // rather than scroll sideways
+    const parts = [...fresh.children];
+    const place = parts.findIndex((part) => part.id === "layers");
+    const isStyle = (part) => part.tagName === "style"; // a new one would restyle every part
+    for (const part of [...drawn.children]) if (part !== kept && !isStyle(part)) part.remove();
+    kept.before(...parts.slice(0, place).filter((part) => !isStyle(part)));
+    kept.after(...parts.slice(place + 1));
+    const headless = layers.map((layer, at) => layer.slice(at < this.data.lanes.length ? 1 : 0));
+    patch(kept, headless, (group, layer) => patch(group, layer, setMarkup));
+    const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
+    drawn.insertAdjacentHTML("beforeend", strip); // it is pinned above the scrolling diagram
+    const heads = layers.slice(0, this.data.lanes.length).map(([head]) => head);
+    byId("heads").insertAdjacentHTML("beforeend", heads.join(""));
   },
 
   // Returns the position that the URL names: "#step=3", or "#step=3+1" for a send-only step.
@@ -106,7 +138,9 @@ const Run = {
 
   // Draws a row for each process, with the logs aligned by index.
   cards() {
-    const looks = this.data.states[this.at].map((place) => this.data.looks[place]);
+    const looks = this.data.states[this.at]
+      .map((place) => this.data.looks[place])
+      .map((look) => ({ ...look, cells: look.cells.map((number) => this.data.cells[number]) }));
     const ends = this.columns(looks);
     const names = ends.map((end, at) => {
       const first = (ends[at - 1] ?? 0) + 1;

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from importlib import import_module
 
 import pytest
-from hypothesis import example, given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from examples.alternating_bit import AlternatingBit, Reordered
@@ -32,7 +32,8 @@ from model_check import (
     Sent,
     check,
 )
-from model_check.channels.network import ChannelState
+from model_check.channels.network import ChannelState, losses, with_sent
+from model_check.channels.network import arrivals as arrivals_from
 from model_check.core.values import Numbering
 from model_check.runs.stepper import Stepper
 from model_check.soundness.purity import reject_mutated_values
@@ -429,6 +430,35 @@ def test_an_unbounded_channel_behaves_like_a_bounded_one_that_is_never_full(
         # An unbounded channel that reorders and repeats holds only one copy of each message.
         is_set = repeats and not in_order and max(map(events.count, (-1, -2))) > 1
         assert is_set or {*queues[0].certain()} == {*queues[1].certain()}
+
+
+@settings(max_examples=300, derandomize=True)
+@given(st.booleans(), st.booleans(), st.integers(1, 4), st.lists(st.integers(-4, 2), max_size=14))
+def test_a_lossy_channel_with_a_capacity_allows_what_all_its_contents_do(
+    in_order, repeats, capacity, events
+):
+    """The reference keeps every possible content. A negative event sends messages."""
+    channel = Channel(in_order=in_order, repeats=repeats, capacity=capacity)
+    state, every = ChannelState(channel), {()}
+    for event in events:
+        if event < 0:
+            state = state.after_sending(*(burst := range(-event, 0, -2)))
+            for message in burst:
+                every = {with_sent(channel, content, message) for content in every}
+        elif arriving := sorted(state.arriving()):
+            state = state.after_arrival(message := arriving[event % len(arriving)])
+            every = {
+                rest for one in every for m, rest in arrivals_from(channel, one) if m == message
+            }
+        for _ in range(capacity):
+            every |= {fewer for content in every for fewer in losses(channel, content)}
+        assert state.arriving() == {message for content in every for message in content}
+        assert sorted(*state.cases()) == sorted(every)
+
+
+def test_a_long_lossy_channel_keeps_one_content():
+    state = ChannelState(Channel(in_order=True, capacity=64)).after_sending(*range(12))
+    assert state.after_arrival(3).contents == {tuple(range(3, 12))}
 
 
 def test_random_walks_respect_the_channel_guarantees():
