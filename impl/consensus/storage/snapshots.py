@@ -191,6 +191,17 @@ class SnapshotFileReceiver:
                 self._file.close()
 
 
+@dataclass(eq=False)
+class Announcement:
+    """A file that is about to be finished."""
+
+    data: bytes | None
+
+    def withdraw(self) -> None:
+        """Note that it was not finished. It stays in its list, which another thread shortens."""
+        self.data = None
+
+
 class SnapshotFiles:
     """The snapshot files of one server."""
 
@@ -199,7 +210,7 @@ class SnapshotFiles:
         self._header = (_MAGIC + cluster_id.encode() + b"\n").ljust(128, b"\0")
         self._verified_mtime: dict[bytes, int] = {}
         self._suspect: bytes | None = None
-        self._announced: list[bytes] = []
+        self._announced: list[Announcement] = []
         """The files that may yet become the node's snapshot, oldest first."""
         self._receiver: SnapshotFileReceiver | None = None
         self._sent, self._sent_digest = (b"", 0), sha256()
@@ -289,9 +300,10 @@ class SnapshotFiles:
                 )
             yield from chunks_in(path, file, reference.size - len(self._header))
 
-    def announce(self, data: bytes) -> None:
+    def announce(self, data: bytes) -> Announcement:
         """Note that a file is about to be finished, so that ``remove_before`` spares it."""
-        self._announced.append(data)
+        self._announced.append(announcement := Announcement(data))
+        return announcement
 
     def remove_before(self, data: bytes | None) -> None:
         """Remove all complete files but this one, which is durable, and those announced after it.
@@ -299,16 +311,20 @@ class SnapshotFiles:
         Raft never adopts a snapshot after one that was finished later. So this also removes a
         node's own snapshot that its leader's has overtaken, and a download that came too late.
         """
-        if data in self._announced:
-            del self._announced[: self._announced.index(data) + 1]
+        if data is not None and data in (announced := self._announced_data()):
+            del self._announced[: announced.index(data) + 1]
         try:
             for path in [*self._directory.iterdir()]:
                 # Another thread may announce a file at any time.
-                kept = [self._path(Reference.of(each)) for each in (data, *self._announced) if each]
+                spared = filter(None, (data, *self._announced_data()))
+                kept = [self._path(Reference.of(each)) for each in spared]
                 if path not in kept and len(path.name) == 2 * sha256().digest_size:
                     path.unlink(missing_ok=True)
         except OSError as error:
             log.warning("cannot delete an old snapshot, which stays until the next one: %s", error)
+
+    def _announced_data(self) -> list[bytes | None]:
+        return [announcement.data for announcement in self._announced]
 
     def _path(self, reference: Reference) -> Path:
         return self._directory / reference.digest.hex()

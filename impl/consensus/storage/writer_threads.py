@@ -14,7 +14,7 @@ from queue import SimpleQueue
 from typing import Any, TypeVar
 
 from impl.consensus.storage.files import DiskFull, StorageError
-from impl.consensus.storage.snapshots import SnapshotFileReceiver, SnapshotFileWriter
+from impl.consensus.storage.snapshots import Announcement, SnapshotFileReceiver, SnapshotFileWriter
 from impl.consensus.storage.storage import SqliteStorage
 from spec.events import Persist
 
@@ -194,8 +194,11 @@ class SnapshotThread:
     def save(self, chunks: Iterator[bytes], done: Callable[[bytes | StorageError], None]) -> None:
         """Write a file from chunks produced on the event loop; pass its reference to ``done``."""
         begun: list[SnapshotFileWriter] = []
+        announced: list[Announcement] = []
 
         def abort() -> None:
+            for announcement in announced:
+                announcement.withdraw()
             for writer in begun:
                 writer.abort()
 
@@ -205,7 +208,7 @@ class SnapshotThread:
                 await self._in_thread(lambda: begun.append(self._begin()))
                 for chunk in chunks:
                     await self._in_thread(partial(begun[0].write, chunk))
-                self._storage.announce_snapshot(bytes(begun[0].reference))
+                announced.append(self._storage.announce_snapshot(bytes(begun[0].reference)))
                 data = await self._in_thread(begun[0].finish)
             except BaseException as error:  # also if this node stops meanwhile
                 self._in_thread(abort)
@@ -218,8 +221,14 @@ class SnapshotThread:
 
     def finish(self, receiver: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
         """Verify a received file and make it durable; pass to ``done`` whether it is intact."""
-        self._storage.announce_snapshot(bytes(receiver.reference))
-        self.write_in_background(receiver.finish, done)
+        announcement = self._storage.announce_snapshot(bytes(receiver.reference))
+
+        def end(is_intact: bool) -> None:
+            if not is_intact:
+                announcement.withdraw()
+            done(is_intact)
+
+        self.write_in_background(receiver.finish, end)
 
     def write_in_background(
         self, write: Callable[[], None], done: Callable[[bool], None] = lambda is_written: None

@@ -8,10 +8,11 @@ import errno
 import fcntl
 import os
 import threading
+from contextlib import closing, nullcontext
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import apsw
 import pytest
@@ -20,6 +21,8 @@ from checked_raft import Replicated, command
 from impl.consensus.background_free import free
 from impl.consensus.member import open_directory
 from impl.consensus.storage.files import DirectoryInUse, StorageDamaged, StorageError, exists, lock
+from impl.consensus.storage.snapshots import SnapshotFileWriter
+from impl.consensus.storage.writer_threads import SnapshotThread
 from impl.store.config.sources import configure
 from impl.store.redis.scripts.eval_commands import LONG_REPLY
 from impl.testing.faults import failing_calls
@@ -189,3 +192,22 @@ def test_a_journal_that_cannot_be_created_is_not_corrupt(tmp_path: Path, monkeyp
     with pytest.raises(StorageError, match="no descriptor") as failure:
         open_directory(configure(flags, {}, None).settings)
     assert not isinstance(failure.value, StorageDamaged)
+
+
+def test_a_failed_attempt_at_a_snapshot_keeps_no_later_file(tmp_path: Path) -> None:
+    flags = {"member": "1", "members": "1=127.0.0.1:1", "data_dir": str(tmp_path / "n1")}
+
+    async def attempts(storage) -> None:
+        thread, results = SnapshotThread(storage, 1 << 20), asyncio.Queue()
+        for content, is_finished in (b"new", False), (b"old", True), (b"new", True):
+            failing = patch.object(SnapshotFileWriter, "finish", side_effect=StorageError)
+            with nullcontext() if is_finished else failing:
+                thread.save(iter([content]), results.put_nowait)
+                data = await results.get()
+        storage._snapshots.remove_before(data)
+        thread.close()
+
+    with closing(open_directory(configure(flags, {}, None).settings)) as storage:
+        storage.load()
+        asyncio.run(attempts(storage))
+    assert len([*(tmp_path / "n1" / "snapshots").iterdir()]) == 1
