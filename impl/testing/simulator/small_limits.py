@@ -9,7 +9,6 @@ from typing import Any
 from unittest.mock import patch
 
 from impl.client.client import MAX_OUTSTANDING
-from impl.store.redis.limits import ClientLimits
 from impl.store.server.limits import ServerLimits
 from impl.testing.simulator.network import WINDOW_BYTES, NetworkLoop
 
@@ -35,8 +34,6 @@ ALWAYS: dict[str, list[float]] = {
     "node.compaction.slice_s": [0.002, 0, 0, 0],  # virtual time stands still within a slice
     "node.compaction.turn_s": [0, 0.003, 0.02, 0.1],
     "node.unchecked_bytes": [0],  # as much less as the quota is
-    "clients.large_cost": [ClientLimits().large_cost, 300, 1],
-    "clients.in_flight_cost": [ClientLimits().in_flight_cost, 1000, *8 * [100]],
     "wal_bytes": [128 << 10, 32 << 10],
 }
 """Every example draws these, by their path in ``ExampleLimits``. A default comes first."""
@@ -66,6 +63,8 @@ SOMETIMES: dict[str, list[float]] = {
     "clients.waiting_commands": [2],
     "clients.waiting_bytes": [200],
     "clients.commands_at_once": [1, 3],
+    "clients.large_cost": [300],
+    "clients.in_flight_cost": [100, 1000],
     "clients.read_slice_bytes": [100],
     "clients.write_slice_bytes": [20],
     "clients.prepared_s": [0.002],
@@ -122,17 +121,24 @@ CONSTANTS: dict[str, list[float]] = {
     "impl.store.redis.scripts.eval_commands.LONG_REPLY": [1],
 }
 """Limits that are no fields, by their full name. A third of the examples lowers each."""
+ALL_WRITES_ARE_LARGE = {"clients.large_cost": 1, "clients.in_flight_cost": 100}
+"""In a quarter of the examples: a few clients then form a queue."""
 
 
-def draw(random: Random) -> dict[str, float]:
-    """Return values for some limits, by path."""
-    chances = (ALWAYS, 1), (SOMETIMES, 0.5), (SELDOM, 0.25), (CONSTANTS, 0.33)
-    return {
-        path: random.choice(values)
-        for limits, chance in chances
+def draw(random: Random, apart: Random) -> dict[str, float]:
+    """Return values for some limits, by path. What is drawn ``apart`` shifts no other choice."""
+    drawn = {
+        path: source.choice(values)
+        for limits, chance, source in (
+            (ALWAYS, 1, random),
+            (SOMETIMES, 0.5, random),
+            (SELDOM, 0.25, random),
+            (CONSTANTS, 0.33, apart),
+        )
         for path, values in limits.items()
-        if random.random() < chance
+        if source.random() < chance
     }
+    return drawn | ALL_WRITES_ARE_LARGE if apart.random() < 0.25 else drawn
 
 
 def limits_with(drawn: Mapping[str, float]) -> ExampleLimits:
