@@ -69,10 +69,11 @@ def token_ring(size: int) -> Pair:
 
 def filter_lock(size: int) -> Pair:
     model = f"examples/filter_lock.py:Filter --set threads={size}"
-    return Pair(f"filter lock, {size} threads", model, HERE / "models.pml", f"-DFILTER={size}")
+    title = f"filter lock, {size} threads"
+    return Pair(title, model, HERE / "models.pml", f"-DFILTER={size}", depth=1_000_000)
 
 
-PAIRS = (election(3, 2), ring(13), token_ring(13), filter_lock(4))
+PAIRS = (election(3, 2), ring(13), token_ring(13), filter_lock(5))
 
 
 def run_ours(pair: Pair) -> Run:

@@ -5,11 +5,18 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, NoReturn
 
 from model_check.core.errors import ModelError, definition_of
 from model_check.core.values import written
 from model_check.model import Model, Outcome
+
+
+class MemoryWasRead(BaseException):
+    """A predicate needs more than the threads."""
+
+    times: ClassVar[int] = 0
+    """How often this was raised. A search compares it, since a predicate may catch anything."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +25,15 @@ class Shared:
 
     threads: tuple[Any, ...]
     memory: Any = None
+
+    if not TYPE_CHECKING:  # a type checker would accept any name
+
+        def __getattr__(self, name: str) -> NoReturn:
+            """Handle a missing attribute. A search leaves ``memory`` unset to see who reads it."""
+            if name == "memory":
+                MemoryWasRead.times += 1
+                raise MemoryWasRead
+            raise AttributeError(f"'Shared' object has no attribute {name!r}", name=name, obj=self)
 
 
 class Turn(NamedTuple):

@@ -25,7 +25,7 @@ from model_check.channels.network import (
 from model_check.channels.reduction_eligibility import has_constraint
 from model_check.core.arrays import Native, Rows, Words, address, assign, distinct, view
 from model_check.core.model import AnyOutcome
-from model_check.core.properties import AllMessages, AllStates, truth
+from model_check.core.properties import AllMessages, AllStates, Property, truth
 from model_check.core.quantifiers import FACTS, Combinations
 from model_check.core.values import Numbered
 from model_check.model import AnyModel, Channel
@@ -132,6 +132,10 @@ class Graph(Native):
             sets = (sum(map(tokens.__getitem__, row), ()) for row in networks[first].tolist())
             messages = np.array([*map(self.steps.sets.__getitem__, sets)])[which]
         return np.column_stack([self._processes_of(rows), rows[:, -1], messages])
+
+    def to_check(self, states: Words, properties: Sequence[Property]) -> Words:
+        """Return those new states in which these properties may have a new verdict."""
+        return states
 
     def processes_in(self, states: Words) -> Words:
         """Return the table [state, process] -> the number of its process state."""

@@ -107,6 +107,8 @@ class UnreducedSearch(Loop):
 
     def _check_states(self) -> None:
         states, self._queued = self.graph.queue(self._queued), self.counters.states
+        of_states = [tally.property for _, tallies in self.checker.groups for tally in tallies]
+        states = self.graph.to_check(states, of_states)
         for prop, row in self.checker.check_states(self._rows_of(states)) if len(states) else ():
             self._add_finding(prop, states[row])
 

@@ -8,15 +8,18 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from itertools import repeat
 from typing import Any
 
 import numpy as np
 
-from model_check.channels.shared_memory import Shared, Threads, Turn
-from model_check.core.arrays import Words
+from model_check.channels.shared_memory import MemoryWasRead, Shared, Threads, Turn
+from model_check.core.arrays import Rows, Words
 from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.model import AnyOutcome, Outcome
+from model_check.core.properties import AnyState, Property
+from model_check.core.quantifiers import AT_ONCE
 from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
 from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Answer, Graph
@@ -39,6 +42,7 @@ class Interleaving(Graph):
             raise error.at(definition_of(self.model.begin))
         self._positions = len(shared.threads) + 1
         self.struct.has_memory = True
+        self._threads_seen = Rows(len(shared.threads)) if shared.threads else None
         self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
         """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
@@ -52,11 +56,35 @@ class Interleaving(Graph):
 
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
         rows = self.states.all().take(np.fromiter(numbers, np.int64), axis=0)
-        *threads, memories = map(self.values_of, rows.T[:-1].tolist())
-        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # three times as fast
-        for name, values in ("threads", zip(*threads, strict=True)), ("memory", memories):
-            deque(map(vars(Shared)[name].__set__, made, values), maxlen=0)
+        made = self._without_memory(rows)
+        _set_all(made, "memory", self.values_of(rows[:, -2].tolist()))
         return made
+
+    def _without_memory(self, rows: Words) -> list[Shared]:
+        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # three times as fast
+        _set_all(made, "threads", zip(*map(self.values_of, rows.T[:-2].tolist()), strict=True))
+        return made
+
+    def to_check(self, states: Words, properties: Sequence[Property]) -> Words:
+        """Return one state for each new tuple of threads, while no property reads the memory.
+
+        Each property is first called without a memory. If it gets by, no memory could matter.
+        """
+        if self._threads_seen is None or any(p.over != (AnyState(),) for p in properties):
+            return states
+        rows = self.states.all().take(states, axis=0)
+        _, new = self._threads_seen.number(rows[:, :-2])
+        reads = MemoryWasRead.times
+        with suppress(MemoryWasRead):
+            for begin in range(0, len(new), AT_ONCE):
+                arguments = [*zip(self._without_memory(rows[new[begin : begin + AT_ONCE]]))]
+                for prop in properties:
+                    prop.verdicts(arguments)
+        if MemoryWasRead.times != reads:
+            self._threads_seen = None
+            return states
+        found: Words = states[new]
+        return found
 
     def lose_all(self, poll: Callable[[], None]) -> None:
         """Do nothing: shared memory loses nothing."""
@@ -112,3 +140,7 @@ class Interleaving(Graph):
             if isinstance(result, str)
             else (result[0].state.threads[-1], result[0].state.memory)
         )
+
+
+def _set_all(states: Sequence[Shared], name: str, values: Iterable[object]) -> None:
+    deque(map(vars(Shared)[name].__set__, states, values), maxlen=0)

@@ -151,12 +151,30 @@ static void reach_all(struct graph *g, const id *at, const id *end)
     g->counters.queued--;
 }
 
+/* Fetch the steps of threads into the cache: with many memories, nearly every lookup would miss. */
+static void prefetch_steps(const struct graph *g, const id *states, size_t count)
+{
+    size_t n = g->processes;
+    const struct slot *slots[AT_ONCE * n], **next = slots;
+    for (size_t i = 0; i < count; i++)
+        __builtin_prefetch(leaves_of(g, states[i]));
+    for (size_t i = 0; i < count; i++) {
+        const id *from = leaves_of(g, states[i]);
+        for (size_t p = 0; p < n - 1; p++)
+            __builtin_prefetch(*next++ = first_slot(&g->steps, from[p] * n + p, from[n - 1]));
+    }
+    for (const struct slot **slot = slots; slot < next; slot++)
+        __builtin_prefetch(g->steps.answers.at + (*slot)->offset);
+}
+
 /* Expand the next `count` states of the queue. */
 static void expand_together(struct graph *g, size_t count)
 {
     size_t starts[AT_ONCE + 1] = {0}, size = successor_words(g);
     g->batch.count = 0;
     append(&g->batch, 0);
+    if (g->has_memory && g->steps.answers.count)
+        prefetch_steps(g, g->queue.at + g->counters.expanded, count);
     for (size_t i = 0, position = g->counters.expanded; i < count; i++, position++) {
         if (position >= g->outside.count || !g->outside.at[position])
             emit_successors(g, g->queue.at[position]);

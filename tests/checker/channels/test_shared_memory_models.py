@@ -44,6 +44,39 @@ def test_a_search_of_threads_matches_the_reference_search(lock):
         assert found.trace.final[0].memory[0] < 3
 
 
+def lost_update(shared):
+    return shared.memory[0] == 2 and shared.threads == ("done",) * 3
+
+
+def lost_update_or_error(shared):
+    try:
+        return shared.threads == ("done",) * 3 and lost_update(shared)
+    except BaseException:
+        return False
+
+
+@pytest.mark.parametrize(
+    "is_bad",
+    [
+        lambda shared: shared.threads == (2, "done", "done"),
+        lambda shared: shared.threads == (3, "done", "done"),
+        lost_update,
+        lost_update_or_error,
+        lambda shared: shared.threads == ("done",) * 3 and shared.memory[0] == 3,
+        lambda shared: shared.threads == ("done",) * 3 and shared.memory[0] == 2,
+        lambda shared: shared == Shared(("done",) * 3, (1, None)),
+        lambda shared: "memory=(3," in repr(shared),
+    ],
+)
+def test_the_verdict_is_right_whether_a_property_reads_the_memory_never_late_or_always(is_bad):
+    class Watched(Counter):
+        def properties(self):
+            return [Property(name="good", over=(AnyState(),), predicate=lambda s: not is_bad(s))]
+
+    found, reference = check(Watched(lock=False)), Reference(Watched(lock=False))
+    assert (found.trace and found.trace.length) == reference.violations.get("good")
+
+
 def test_a_step_that_does_not_return_the_shared_memory_is_rejected():
     class OmitsMemory(Counter):
         def step(self, thread, own, memory, choice):
