@@ -51,6 +51,8 @@ def _sizes_in(value: object) -> Iterator[tuple[str, int]]:
     """Yield the size of each number, text and collection in a value, with the name of its field."""
     parts: list[tuple[str, object]] = [(f"a value of type {type(value).__name__}", value)]
     for name, part in parts:
+        if callable(part):  # a class or a function, which does not grow
+            continue
         if isinstance(part, int | float):
             yield name, int(min(abs(part), 2**63)) if part == part else 0  # NaN has no size
         elif isinstance(part, str | bytes):

@@ -9,6 +9,7 @@ import pytest
 from model_check import Limits, Model, Outcome, Reductions, check
 from model_check.cli.command_line import main
 from model_check.reporting import growth
+from model_check.reporting.growth import Growth
 from model_check.reporting.limits import LimitReached
 from tests.mutants import Patch
 from tests.support.checker.edited_rules import run_variant
@@ -150,3 +151,7 @@ def test_a_variant_that_grows_is_inconclusive(declared, grown, name, tmp_path):
     done, result = run_variant(tmp_path, edits, soon)
     assert (done.returncode, result["growing"], result["unexamined"]) == (3, [name], [])
     assert done.stdout.splitlines()[-1] == f"inconclusive: {name} keeps growing"
+
+
+def test_a_class_inside_a_state_is_not_looked_into():
+    assert Growth().look([(type, object, Growth)], seconds=60) == []
