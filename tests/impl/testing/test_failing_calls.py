@@ -205,7 +205,7 @@ def test_a_failed_attempt_at_a_snapshot_keeps_no_later_file(tmp_path: Path) -> N
                 thread.save(iter([content]), results.put_nowait)
                 data = await results.get()
         storage._snapshots.remove_before(data)
-        thread.close()
+        await thread.close()
 
     with closing(open_directory(configure(flags, {}, None).settings)) as storage:
         storage.load()
