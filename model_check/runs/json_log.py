@@ -149,7 +149,8 @@ class Validation:
         found: dict[Content | None, Stepper] = {}
         is_ambiguous = sum(fits) > 1
         for path, step in compress(candidates, fits):
-            longer = path.after(step)
+            longer = path.copy() if is_ambiguous else path
+            longer.take(step)
             key = Content((longer.content(), bool(longer.violations))) if is_ambiguous else None
             found.setdefault(key, longer)
             for send in step.outcome.sends if step.outcome else ():

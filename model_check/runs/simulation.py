@@ -75,7 +75,7 @@ def choose(path: Stepper, rng: random.Random) -> TraceStep | None:
 def _any_steps(path: Stepper, rng: random.Random) -> list[TraceStep]:
     """Return the outcomes of one randomly chosen action or delivery."""
     model, process = path.model, rng.choice(path.model.processes)
-    inbox = [(q, message) for q, to, message, _ in path.network.arriving() if to == process]
+    inbox = [(q, message) for q, _, message, _ in path.network.arriving(to=process)]
     if inbox and rng.random() < DELIVERIES:
         # Half of the time prefer a recent message, since old ones rarely have an effect.
         return path.steps_of(process, *rng.choice(inbox[-RECENT:] if rng.random() < 0.5 else inbox))

@@ -13,7 +13,15 @@ from typing import Any
 
 from model_check.core.model import AnyCoreModel
 from model_check.core.model_calls import outcomes_of, reject_unhashable
-from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
+from model_check.core.properties import (
+    NO_EXCEPTION,
+    AllStates,
+    AnyFact,
+    AnyState,
+    Now,
+    Property,
+    Witness,
+)
 from model_check.reporting.trace_step import TraceStep, Violation
 
 
@@ -66,6 +74,19 @@ def violation_in_state(
                 named |= by_name if isinstance(over, AllStates) else {name: value}
             return replace(violation, values=named)
     return None
+
+
+def holds_for_new_values(
+    prop: Property, now: Now, process: int, new_facts: int, applied: set[str]
+) -> bool:
+    """Return whether a property that held before a step still does, or else false if in doubt.
+
+    The step has changed one process, and recorded the last ``new_facts``.
+    """
+    if not all(isinstance(over, AnyFact | AnyState) for over in prop.over):
+        return False
+    combinations = now.combinations_with(prop.over, process, new_facts)
+    return not any(_is_violated(prop, values, applied) for values in combinations)
 
 
 def _is_violated(prop: Property, values: Sequence[object], applied: set[str] | None) -> bool:
