@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import time
@@ -101,6 +102,15 @@ def leader_of(nodes: LocalCluster) -> int:
         return numbers[first] if is_agreed and isinstance(first, bytes) else None
 
     return wait_for(agreed, "a leader")
+
+
+def cpu_s(pids: Sequence[int]) -> float:
+    """Return the CPU time that the processes have used."""
+    ticks = 0
+    for pid in pids:
+        fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
+        ticks += int(fields[11]) + int(fields[12])
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def crash(nodes: LocalCluster, member: int) -> None:
