@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from contextlib import nullcontext
 
 import pytest
@@ -42,19 +43,20 @@ def ask_a_follower(words, disturb):
     ids=["read", "write"],
 )
 def test_a_request_whose_response_is_ignored_is_reported(words, owner, name_of):
-    on_answer, ignored = owner.on_answer, []
+    on_answer, answered, first = owner.on_answer, [], sys.maxsize
 
     def ignore_first(self, answer):
-        ignored.append(getattr(answer, name_of))
-        if ignored[-1] != ignored[0]:
+        answered.append(getattr(answer, name_of))
+        if answered[-1] not in answered[first:][:1]:
             on_answer(self, answer)
 
+    def disturb(*_):
+        nonlocal first
+        first = len(answered)
+        return nullcontext()
+
     with pytest.MonkeyPatch.context() as patch:
-
-        def disturb(*_):
-            patch.setattr(owner, "on_answer", ignore_first)
-            return nullcontext()
-
+        patch.setattr(owner, "on_answer", ignore_first)  # before the monitor wraps it
         with pytest.raises(AssertionError, match="no fault explains a timeout"):
             ask_a_follower(words, disturb)
 
