@@ -1,18 +1,23 @@
 // The interactive explorer. Its URL has the label of each step, and the faults: see links.py.
 const Explorer = {
   now: { path: "", faults: "", choices: [] }, // the run up to the displayed state, and its next steps
+  last: Promise.resolve(), // the user's last action, after which the next one begins
 
   // Returns the server's data for a query, or shows why there is none.
   async load(query) {
-    const answer = await fetch(`/run?${query}`);
-    if (answer.ok) return answer.json();
-    Run.play(false);
-    byId("verdict").textContent = await answer.text();
+    try {
+      const answer = await fetch(`/run?${query}`);
+      if (answer.ok) return await answer.json();
+      showError(await answer.text());
+    } catch {
+      showError("The explorer's server does not answer. Start it again with the same --port.");
+    }
   },
 
   async open(query, isNew, flight) {
     const [data] = await Promise.all([this.load(query), flight]);
     if (!data) return;
+    await released();
     const hasPath = new URLSearchParams(query).has("path");
     if (isNew) history.pushState(null, "", `?${this.address(data)}`);
     else if (hasPath) history.replaceState(null, "", `?${this.address(data)}${location.hash}`);
@@ -28,10 +33,14 @@ const Explorer = {
 
   // Continues from the displayed state with a step, a fault that begins or ends, or both.
   extend({ step, fault }, flight) {
-    const path = this.now.path + (step ? `${step}\n` : "");
-    const toggled = fault && `${path.split("\n").length - 1}${fault}`;
-    const faults = [this.now.faults, toggled].filter(Boolean).join(".");
-    return this.open(this.address({ path, faults }), true, flight);
+    const act = () => {
+      const path = this.now.path + (step ? `${step}\n` : "");
+      const toggled = fault && `${path.split("\n").length - 1}${fault}`;
+      const faults = [this.now.faults, toggled].filter(Boolean).join(".");
+      return this.open(this.address({ path, faults }), true, flight);
+    };
+    byId("error").textContent = "";
+    return (this.last = this.last.then(act).catch(showError));
   },
 
   take({ step, process, source, label, crash }) {
@@ -65,12 +74,14 @@ const Explorer = {
   async moved() {
     const { at, data } = Run;
     const violations = data.violated.filter((violation) => violation.at <= at);
-    byId("verdict").textContent = violations
-      .map((violation) => `✗ ${violation.title} was violated at step ${Run.name(violation.at)}`)
-      .join("; ");
+    byId("verdict").replaceChildren(...violations.toSorted((a, b) => b.at - a.at).map(this.violation));
     const all = data.properties.length;
     const summary = `${all - violations.length} of ${all} properties hold, counting “No step fails”`;
     this.list("properties", summary, data.properties);
+    for (const { property } of violations) {
+      const item = byId("properties").lastChild.children[property];
+      if (item) Object.assign(item, { className: "violated", textContent: `✗ ${item.textContent}` });
+    }
     const bounds = data.bounds
       .map((sentence) => sentence.split(":")[0])
       .filter((name) => name !== "requests") // its sentence has no number to show
@@ -88,6 +99,13 @@ const Explorer = {
       Run.cards();
     }
     this.renderControls();
+  },
+
+  // Describes a violation. Only the newest have their values: the others had them at their step.
+  violation({ title, at, values }, _, [newest]) {
+    const text = element("div", `✗ ${title} was violated at step ${Run.name(at)}`);
+    if (at === newest.at) text.append(...values.map((line) => element("span", line)));
+    return text;
   },
 
   list(id, summary, items) {
@@ -137,7 +155,7 @@ const Explorer = {
 
   // Renders the other controls: links, folded steps, other initial states, and saving.
   renderControls() {
-    const { lanes, initial, steps, header, path } = Run.data;
+    const { lanes, initial, steps, header, path, faults } = Run.data;
     const links = lanes.flatMap((name, one) =>
       lanes.slice(one + 1).map((other, more) => {
         const fault = this.link(one, one + 1 + more);
@@ -155,7 +173,16 @@ const Explorer = {
     );
     fill("rest", [idle, ...(steps.length ? [] : begin)]);
     byId("save").hidden = header === null;
-    byId("save").href = `data:text/plain;charset=utf-8,${encodeURIComponent(header + path)}`;
+    const scenario = header + (faults && `faults: ${faults}\n`) + path;
+    byId("save").href = `data:text/plain;charset=utf-8,${encodeURIComponent(scenario)}`;
+    byId("restart").href = `?${this.address({ path: "" })}`;
+  },
+
+  // Returns whether a process and those that it reaches are a majority of all.
+  reachesMost(process) {
+    const { lanes } = Run.data;
+    const reached = lanes.filter((_, other) => !this.has(`x${other}`) && !this.has(this.link(process, other)));
+    return 2 * reached.length > lanes.length;
   },
 
   // Takes a random step that changes something. Prefers deliveries, and then leaders' actions.
@@ -166,9 +193,9 @@ const Explorer = {
     );
     const sent = found.filter((choice) => choice.source !== null);
     const own = found.filter((choice) => choice.source === null);
-    const weighted = own.flatMap((choice) =>
-      Array(looks[states.at(-1)[choice.process]].weight ** 3).fill(choice),
-    );
+    const weightOf = (process) => // a leader that is cut off would otherwise take nearly every step
+      this.reachesMost(process) ? 4 * looks[states.at(-1)[process]].weight ** 3 : 1;
+    const weighted = own.flatMap((choice) => Array(weightOf(choice.process)).fill(choice));
     const from = sent.length && (!own.length || Math.random() < 0.9) ? sent : weighted;
     if (from.length) await this.take(from[Math.floor(Math.random() * from.length)]);
     else byId("step").textContent = "Nothing new can happen within these bounds.";
@@ -180,5 +207,8 @@ Run.atEnd = "Take random steps";
 Run.more = (card, lane) => Explorer.offer(card, lane);
 Run.moved = () => Explorer.moved();
 Run.extend = () => Explorer.randomStep();
-addEventListener("popstate", () => Explorer.open(location.search.slice(1)));
+addEventListener("popstate", () => {
+  byId("error").textContent = "";
+  Explorer.open(location.search.slice(1));
+});
 Explorer.open(location.search.slice(1));

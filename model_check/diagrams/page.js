@@ -231,7 +231,7 @@ const Run = {
   },
 
   label() {
-    const isOver = this.at === this.data.steps.length;
+    const isOver = this.at === this.data?.steps.length;
     byId("play").textContent = this.timer ? "Pause" : isOver ? this.atEnd ?? "Play again" : "Play";
   },
 
@@ -274,6 +274,17 @@ byId("diagram").onclick = (event) => {
   const step = event.target.closest(".step");
   if (step) Run.step(Number(step.dataset.step) + 1);
 };
+// The browser scrolls a focused control into view, but knows nothing of the sticky header.
+new ResizeObserver(([{ target }]) => {
+  const isSticky = getComputedStyle(target).position === "sticky";
+  byId("cluster").parentElement.style.setProperty("--header", `${isSticky * target.offsetHeight}px`);
+}).observe(document.querySelector("header"));
+const showError = (text) => {
+  Run.play(false);
+  byId("error").textContent = text;
+};
+addEventListener("error", (event) => showError(event.message));
+addEventListener("unhandledrejection", (event) => showError(event.reason));
 const embedded = byId("run").textContent.trim();
 if (embedded) {
   Run.data = JSON.parse(embedded);

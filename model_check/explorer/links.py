@@ -25,4 +25,4 @@ def parse_link(query: Mapping[str, str], default_setup: str, initial: Sequence[s
     """Parse the query of a URL with a ``path``, given the setups of the initial states."""
     scenario = parse("this link", query["path"])
     setup = query.get("setup", scenario.setup or default_setup) or next(iter(initial), "")
-    return Link(setup, scenario.lines, query.get("faults", ""))
+    return Link(setup, scenario.lines, query.get("faults", scenario.faults))

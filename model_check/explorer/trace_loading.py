@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 
 from model_check.core.errors import ModelError
 from model_check.core.values import show
-from model_check.explorer.scenarios import SETUP, Line, Scenario, lines_in, parse
+from model_check.explorer.scenarios import FAULTS, SETUP, Line, Scenario, lines_in, parse
 
 MAX_STEPS = 2_000
 """The length of the longest run that the explorer shows."""
@@ -43,12 +43,15 @@ def read(file: Path) -> Scenario:
     try:
         found = _trace_in(text)
         if found is None:
-            lines = (line for line in lines_in(text, str(file)) if not line.is_comment)
-            _at_most_max_steps((line.text for line in lines if not SETUP.match(line.text)), file)
+            lines = (line.text for line in lines_in(text, str(file)) if not line.is_comment)
+            _at_most_max_steps(filter(_is_step, lines), file)
             return parse(str(file), text)
         setup, titles = found
-        return scenario_of(_at_most_max_steps(titles, file), str(file), setup)
-    except (ValueError, KeyError, TypeError, RecursionError, ElementTree.ParseError):
+        steps = _at_most_max_steps(titles, file)
+        if not all(isinstance(words, str) for words in (setup, *steps)):
+            raise TypeError("the setup or a step is no text")
+        return scenario_of(steps, str(file), setup)
+    except (ValueError, LookupError, TypeError, RecursionError, ElementTree.ParseError):
         raise BadTrace(
             f"{file} has no steps: give a scenario, or a trace as .txt, .json, .itf.json, .svg or "
             ".html"
@@ -64,6 +67,10 @@ def scenario_of(titles: Iterable[str], source: str, setup: str = "") -> Scenario
     return Scenario(setup=setup, lines=tuple(lines))
 
 
+def _is_step(line: str) -> bool:
+    return not (SETUP.match(line) or FAULTS.fullmatch(line))
+
+
 def _at_most_max_steps(steps: Iterable[str], file: Path) -> list[str]:
     first = [*islice(steps, MAX_STEPS + 1)]
     if len(first) > MAX_STEPS:
@@ -76,7 +83,10 @@ def _trace_in(text: str) -> tuple[str, Iterator[str]] | None:
     if embedded := EMBEDDED.search(text):
         text = embedded[1]
     if text.lstrip().startswith("<svg"):
-        groups = ElementTree.fromstring(text).iter("{http://www.w3.org/2000/svg}g")
+        picture = ElementTree.fromstring(text)
+        if not picture.get("aria-label", "").startswith("Space-time diagram"):
+            raise ValueError("the picture is no diagram of a run")
+        groups = picture.iter("{http://www.w3.org/2000/svg}g")
         return "", (g[0].text or "" for g in groups if (g.get("class") or "").startswith("step "))
     if text.lstrip().startswith("{"):
         found: dict[str, Any] = json.loads(text)
