@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from model_check.diagrams.svg import BOLD, CELL, LINE, document, draw_cell, shorten, text
+from model_check.diagrams.svg import BOLD, CELL, CHARACTER, LINE, document, draw_cell, shorten, text
 from model_check.diagrams.timeline import Timeline
 from model_check.model import Look
 
@@ -52,7 +52,8 @@ def logs_svg_of(timeline: Timeline) -> str:
     """Draw the stages from left to right, above a legend and the verdict."""
     stages = stages_of(timeline)
     longest = max((len(look.cells) for stage in stages for look in stage.looks), default=0)
-    column = max(LEAST_COLUMN, (longest + 2) * CELL)
+    note = max((len(look.note) for stage in stages for look in stage.looks), default=0)
+    column = max(LEAST_COLUMN, (longest + 2) * CELL + int(note * CHARACTER))
     bottom = TOP + ROW * len(timeline.lanes) + LINE
     parts = [
         f'<text class="head" x="10" y="{TOP + lane * ROW + 13}">{text(shorten(name, 3))}</text>'
@@ -61,10 +62,10 @@ def logs_svg_of(timeline: Timeline) -> str:
     for number, stage in enumerate(stages):
         parts += _stage(stage, LEFT + number * column, max(longest, 1))
     notes = [("dim", LEGEND), *(("bad", verdict) for verdict in timeline.verdict[:1])]
-    for kind, note in notes:
-        parts.append(f'<text class="{kind}" x="10" y="{bottom}">{text(note)}</text>')
+    for kind, line in notes:
+        parts.append(f'<text class="{kind}" x="10" y="{bottom}">{text(line)}</text>')
         bottom += LINE + 4
-    width = max(LEFT + column * len(stages), *(20 + int(BOLD * len(note)) for _, note in notes))
+    width = max(LEFT + column * len(stages), *(20 + int(BOLD * len(line)) for _, line in notes))
     return document(f"Logs: {timeline.name}", width, bottom, parts)
 
 
@@ -80,3 +81,6 @@ def _stage(stage: Stage, x: int, longest: int) -> Iterator[str]:
         )
         for index, cell in enumerate(look.cells):
             yield draw_cell(cell, x + 5 + index * CELL, y)
+        if look.note:
+            kind, left = "what" if lane == stage.leader else "dim", x + longest * CELL + 14
+            yield f'<text class="{kind}" x="{left}" y="{y + 13}">{text(look.note)}</text>'

@@ -32,3 +32,5 @@ class Look:
     weight: int = 1
     """The thickness of its line: 1 to 3."""
     cells: tuple[Cell, ...] = ()
+    note: str = ""
+    """A few words that the picture of logs shows beside the cells."""

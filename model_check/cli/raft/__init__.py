@@ -6,6 +6,7 @@
 * ``forecast``                     how large and how long a search will be
 * ``installed_rules``              the refusal to check installed rules in an edited clone
 * ``mutants``                      the table of mutants
+* ``built_in_scenarios``           ``--scenario`` for those of the explorer
 * ``lost_disk``                    all scenarios of ``--with lost-disk``
 * ``variant``, ``variant_report``  ``--variant``
 * ``replay``                       the steps that real nodes recorded
