@@ -63,6 +63,8 @@ class SystemCall(NamedTuple):
     """Whether its first argument is a file, which has to be one of the simulation."""
 
 
+MOST_AT_START = 10
+"""How many calls fail before a process runs. A start that makes thousands would never succeed."""
 OPENING = EIO, EMFILE, ENFILE, ENOMEM
 CONNECTING = EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL
 CALLS = (
@@ -96,6 +98,7 @@ class FailingCalls:
         self._is_active, self._note = is_active, note
         self._random = Random(cluster.loop.random.random())
         self._counts: Counter[tuple[str, str]] = Counter()
+        self._at_start: Counter[Machine] = Counter()
         self._spells: dict[str, tuple[int, float, float]] = {}
         """By the name of a machine: an error, until when it goes on, and in which share."""
         self._chosen = [c for c in CALLS if self._random.random() < SHARE_OF_CALLS]
@@ -129,7 +132,10 @@ class FailingCalls:
         random, count = self._random, self._counts[call.name, caller]
         node = next((each for each in self._cluster.nodes if each.machine is machine), None)
         if node is not None and node.task is None and not machine.is_dead:
-            return random.choice(call.errors) if random.random() < CHANCE_AT_START else 0
+            if random.random() >= CHANCE_AT_START or self._at_start[machine] == MOST_AT_START:
+                return 0
+            self._at_start[machine] += 1
+            return random.choice(call.errors)
         if node is None or not (node is self.victim or self._is_active()):
             return 0
         number, until, share = self._spells.get(machine.name, (0, 0, 0))

@@ -107,6 +107,19 @@ def test_a_cluster_recovers_once_calls_stop_failing(run_scenario, monkeypatch, s
     assert len(failures) > 5
 
 
+def test_a_node_starts_however_likely_its_calls_are_to_fail(run_scenario, monkeypatch) -> None:
+    monkeypatch.setattr(failing_calls, "CHANCE_AT_START", 1)
+
+    async def scenario(operator, node, *_):
+        failing_calls.FailingCalls(operator, lambda: False, print)
+        node.kill()
+        node.start()
+        await asyncio.sleep(5)
+        assert await node.ask("SET", "key", "value") == b"OK"
+
+    run_scenario(scenario)
+
+
 def failing_stat(monkeypatch, suffix: str, number: int = 0) -> None:
     """Let one ``stat`` of a file fail, after this number of others."""
     stat, numbers = os.stat, count()
