@@ -10,6 +10,7 @@ A waiter watches the one before it, so a release wakes only the first.
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
@@ -105,7 +106,7 @@ class ClientLeases:
             if not view.is_waiting:  # it has lost its place
                 self._is_queued = False
                 continue
-            held = [_limit_in(value) for value in view.slots.values() if value is not None]
+            held = Counter(_limit_in(value) for value in view.slots.values() if value is not None)
             if not may_enter(request.name, request.limit, held, view.ahead.values()):
                 before = next(reversed(view.ahead), None)
                 self._awaited = _place(before) if before else f"lock:{request.name}:"

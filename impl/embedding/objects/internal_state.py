@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import takewhile
 
 from impl.embedding.classes.commands import command, now
@@ -29,6 +30,12 @@ class Waiter:
     ends_at: float
 
 
+def _by_limit(held: dict[str, Grant]) -> dict[int, int]:
+    """Count the holders of a lock by their limit, which ``may_enter`` keeps the same for all."""
+    first = next(iter(held.values()), None)
+    return {first.limit: len(held)} if first else {}
+
+
 @dataclass
 class Coordination:
     """The library's own replicated state: lock leases, code versions and membership requests."""
@@ -45,9 +52,20 @@ class Coordination:
     outcomes: dict[str, str] = field(default_factory=dict)
     """Why each of the last changes was refused; empty if it was made."""
 
+    @cached_property
+    def _none_ends_before(self) -> dict[str, float]:
+        """A lower bound for the ends of each lock's leases. It is no field, so it is not stored.
+
+        Without it, each request for a semaphore would look at all of its holders.
+        """
+        return {}
+
     def holders(self, name: str, at: float) -> dict[str, Grant]:
         """Return the leases of a lock that have not ended at a given time."""
-        return {holder: g for holder, g in self.grants.get(name, {}).items() if g.ends_at > at}
+        grants = self.grants.get(name, {})
+        if at < self._none_ends_before.get(name, 0.0):
+            return grants
+        return {holder: grant for holder, grant in grants.items() if grant.ends_at > at}
 
     def has_place(self, name: str, holder: str, at: float) -> bool:
         """Return whether a waiter is in the queue of a lock at a given time."""
@@ -58,7 +76,7 @@ class Coordination:
         """Return whether a request may enter a lock at a given time. Raises ``ValueError``."""
         queue = self.waiters.get(name, {})
         earlier = (queue[other] for other in takewhile(holder.__ne__, queue))
-        held = [grant.limit for grant in self.holders(name, at).values()]
+        held = _by_limit(self.holders(name, at))
         return may_enter(name, limit, held, (w.limit for w in earlier if w.ends_at > at))
 
     @command
@@ -100,7 +118,7 @@ class Coordination:
         Tokens follow the time, so that they keep growing after an older backup is restored.
         """
         held = self.holders(name, now())
-        is_free = may_enter(name, limit, [grant.limit for grant in held.values()], ahead=())
+        is_free = may_enter(name, limit, _by_limit(held), ahead=())
         if holder not in held:
             if not is_free:
                 return None
@@ -109,9 +127,17 @@ class Coordination:
         held[holder].ends_at = now() + ttl_s
         self.grants.pop(name, None)
         self.grants[name] = held
-        if not self.holders(oldest := next(iter(self.grants)), now()):
-            del self.grants[oldest]  # its holders have crashed
+        bound = self._none_ends_before.get(name, 0.0)
+        if bound <= now():
+            bound = min(grant.ends_at for grant in held.values())
+        self._none_ends_before[name] = min(bound, held[holder].ends_at)
+        self._forget_if_free(next(iter(self.grants)))  # the oldest lock's holders may have crashed
         return held[holder].token
+
+    def _forget_if_free(self, name: str) -> None:
+        if not self.holders(name, now()):
+            self.grants.pop(name, None)
+            self._none_ends_before.pop(name, None)
 
     @command
     def renew(self, name: str, holder: str, ttl_s: float) -> bool:
@@ -123,8 +149,7 @@ class Coordination:
     def release(self, name: str, holder: str) -> None:
         self._leave_queue(name, holder)
         self.grants.get(name, {}).pop(holder, None)
-        if not self.holders(name, now()):
-            self.grants.pop(name, None)
+        self._forget_if_free(name)
 
     @command
     def announce(self, member: int, commands: dict[str, list[int]]) -> None:
