@@ -22,12 +22,12 @@ from typing import Any
 from zlib import crc32
 
 from impl.consensus.storage.files import lock, sign
-from impl.consensus.transport.wire import LENGTH, Malformed, Wire
+from impl.consensus.transport.wire import ADDED_FIELDS, LENGTH, Malformed, Wire, without_added_field
 from spec._util.fast_replace import maker, replace
 from spec._util.persistent_sequence import Entries
 from spec.events import ClientRequest, Effects, Event, Receive
 from spec.log import last_index
-from spec.messages import AppendEntries
+from spec.messages import AppendEntries, Message
 from spec.state import (
     Command,
     Configuration,
@@ -244,6 +244,13 @@ class Recorder:
             effects,
         )
         return happened
+
+
+def forms_on_arrival(message: Message) -> tuple[Message, ...]:
+    """Return the forms in which the record of a receiver, of any version, may have a message."""
+    if type(message) in ADDED_FIELDS:
+        return message, without_added_field(message)
+    return (message,)
 
 
 def _append(file: FileIO, records: Sequence[Beginning | Happened | Ended]) -> None:
