@@ -176,7 +176,7 @@ def test_early_timeouts_are_off_for_a_new_rule_that_reads_the_missed_heartbeats(
         name="m", title="", noticed_by="-", patches=(Patch(module="spec.raft", old=old, new=new),)
     )
     (why,) = with_all_shortcuts("--profile server", load(edit)).lost_reductions
-    assert why.startswith("on_request_vote switches off")
+    assert why.startswith("on_request_vote is new or was edited")
 
 
 def test_each_argued_line_stands_for_todays_code():
