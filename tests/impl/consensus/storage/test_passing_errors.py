@@ -15,6 +15,7 @@ import pytest
 
 from checked_raft import Replicated, command
 from impl.consensus.storage.files import StorageDamaged, StorageError
+from impl.testing.simulator.background import until
 from tests.support.processes import free_port
 
 
@@ -36,6 +37,28 @@ def test_a_node_that_cannot_read_a_received_snapshot_stops(run_scenario, good_ch
         assert "the snapshot cannot be loaded" in follower.reason
         await asyncio.sleep(3)
         assert await follower.ask("GET", "k") == b"new"
+
+    run_scenario(scenario)
+
+
+def test_a_node_stays_stopped_if_the_unreadable_snapshot_also_names_its_leader(run_scenario):
+    async def scenario(operator, *_):
+        leader, follower, _ = operator.by_role()
+        raft = follower.raft
+
+        def fail(_):
+            raft._core.leader_id = None  # as after an election timeout during the download
+            raise OSError(errno.EIO, "Input/output error")
+            yield
+
+        follower.process.peers.is_cut_off = follower.may_fail = True
+        await leader.ask("SET", "k", "new")
+        await leader.ask("RAFT", "COMPACT")
+        with patch.object(raft._compaction.files, "chunks", fail):
+            follower.process.peers.is_cut_off = False
+            await until(operator.loop, lambda: raft._core.stopped, 3)
+        assert raft.refusal.code == "SHUTDOWN"  # without it, new requests would hang
+        await asyncio.sleep(6)
 
     run_scenario(scenario)
 
