@@ -421,6 +421,10 @@ def _was_emptied(wal: Path) -> bool:
         raise
 
 
+class ReadFailed(StorageDamaged):
+    """SQLite could not read the journal. That may be a bad sector, or an error that passes."""
+
+
 @contextmanager
 def _sqlite_errors(path: Path, *, is_new: bool = False) -> Iterator[None]:
     """Convert SQLite errors: a missing file or a failed read means corruption, others do not."""
@@ -431,7 +435,8 @@ def _sqlite_errors(path: Path, *, is_new: bool = False) -> Iterator[None]:
     except apsw.Error as error:
         is_write_error = getattr(error, "extendedresult", 0) in _NOT_WRITTEN
         is_barred = isinstance(error, apsw.CantOpenError) and exists(path)  # as by ulimit -n
-        kind = StorageError if is_new or is_write_error or is_barred else StorageDamaged
+        corruption = ReadFailed if isinstance(error, apsw.IOError) else StorageDamaged
+        kind = StorageError if is_new or is_write_error or is_barred else corruption
         raise kind(f"{path} (with its -wal): {error}") from error
 
 

@@ -16,6 +16,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable
 from errno import EADDRNOTAVAIL, EAGAIN, EIO, EMFILE, ENFILE, ENOBUFS, ENOLCK, ENOMEM, ENOSPC, EPIPE
+from functools import partial
 from pathlib import Path
 from random import Random
 from types import FrameType
@@ -85,6 +86,13 @@ CALLS = (
     SystemCall(InProcess, "_converse", (EMFILE, ENOMEM, EPIPE), is_about_file=False),
 )
 """``filesystem`` has the failures of fsync, and ``network`` those of open connections."""
+OF_OPEN_FILES = (
+    *(SystemCall(io.FileIO, name, (EIO,)) for name in ("read", "readall", "readinto")),
+    SystemCall(io.FileIO, "write", (EIO, ENOSPC)),
+)
+"""Python's file objects call the system from C, so each gets failing methods when it is opened."""
+SMALL_BUFFER = 2
+"""The simulation's files are so small that with the usual buffer, only a flush would write."""
 
 
 class FailingCalls:
@@ -101,7 +109,7 @@ class FailingCalls:
         self._at_start: Counter[Machine] = Counter()
         self._spells: dict[str, tuple[int, float, float]] = {}
         """By the name of a machine: an error, until when it goes on, and in which share."""
-        self._chosen = [c for c in CALLS if self._random.random() < SHARE_OF_CALLS]
+        self._chosen = [c for c in CALLS + OF_OPEN_FILES if self._random.random() < SHARE_OF_CALLS]
         self.victim: Node | None = None
         for call in CALLS:
             cluster.loop.cleanup.enter_context(patch.object(call.owner, call.name, self._of(call)))
@@ -112,17 +120,31 @@ class FailingCalls:
         def may_fail(*arguments: Any, **keywords: Any) -> Any:
             machine = CURRENT_MACHINE.get()
             is_ours = machine and (not call.is_about_file or self._is_simulated(*arguments[:1]))
-            if machine and is_ours and (caller := _caller(sys._getframe(1))):
-                self._counts[call.name, caller] += 1
-                if number := self._draw(call, machine, caller):
-                    machine.has_failed_calls = True
-                    machine.failures.add(NO_THREAD if number == EAGAIN else os.strerror(number))
-                    raise call.exception(number)
-            return original(*arguments, **keywords)
+            if not (machine and is_ours and (caller := _caller(sys._getframe(1)))):
+                return original(*arguments, **keywords)
+            self._counts[call.name, caller] += 1
+            if number := self._draw(call, machine, caller):
+                machine.has_failed_calls = True
+                machine.failures.add(NO_THREAD if number == EAGAIN else os.strerror(number))
+                raise call.exception(number)
+            result = original(*arguments, **keywords)
+            return self._failing(result) if isinstance(result, io.IOBase) else result
 
         return may_fail
 
+    def _failing(self, file: Any) -> Any:
+        """Return a file that was just opened, with reads and writes that may fail."""
+        if isinstance(file, io.BufferedWriter) and self._random.random() < SHARE_OF_CALLS:
+            file = io.BufferedWriter(file.detach(), SMALL_BUFFER)
+        buffer = getattr(file, "buffer", file)
+        raw = getattr(buffer, "raw", buffer)
+        for call in OF_OPEN_FILES:
+            setattr(raw, call.name, partial(self._of(call), raw))
+        return file
+
     def _is_simulated(self, file: object = "") -> bool:
+        if isinstance(file, io.FileIO):
+            return True  # only the simulation's files get failing methods
         if isinstance(file, int):
             file = os.readlink(f"/proc/self/fd/{file}")
         return str(file.path if isinstance(file, SqliteFile) else file).startswith(self._root)

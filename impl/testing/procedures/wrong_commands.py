@@ -37,12 +37,12 @@ def _place_of(node: ServerNode) -> str:
 
 
 def _invalid(system: System, target: ServerNode) -> list[str]:
-    voter, *others = system.voters()
-    commands = [
+    voter = system.voters()[0]
+    return [
         *("INIT", "ACCEPT-ROLLBACK", "TRANSFER 99", "MEMBER RENAME 1"),
         *("MEMBER REMOVE 99", "MEMBER PROMOTE 99", f"MEMBER PROMOTE {voter.member}"),
         *(f"MEMBER ADD {_place_of(voter)}", f"MEMBER LEARN {_place_of(voter)}"),
         *("MEMBER ADD 99=0.0.0.0:8099", "MEMBER ADD 99=127.0.0.1:8098 99=127.0.0.1:8099"),
         f"MEMBER TAKEOVER {target.member}",
+        "MEMBER REMOVE " + " ".join(str(each.member) for each in system.voters()),
     ]
-    return commands if others else [*commands, f"MEMBER REMOVE {voter.member}"]

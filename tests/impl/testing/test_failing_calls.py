@@ -8,7 +8,7 @@ import errno
 import fcntl
 import os
 import threading
-from contextlib import closing, nullcontext
+from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
@@ -27,6 +27,7 @@ from impl.store.config.sources import configure
 from impl.store.redis.scripts.eval_commands import LONG_REPLY
 from impl.testing.faults import failing_calls
 from impl.testing.simulator.clusters import agree
+from impl.testing.simulator.filesystem import SqliteFile
 from tests.support.processes import ROOT, free_port
 
 OF_A_NODE = "consensus", "embedding", "store/server", "store/redis", "store/monitoring"
@@ -142,6 +143,39 @@ def test_one_failed_stat_does_not_count_as_a_lost_file(run_scenario, monkeypatch
         assert await node.ask("SET", "key", "value") == b"OK"
 
     run_scenario(scenario)
+
+
+def test_a_journal_is_examined_again_after_one_failed_read(run_scenario, monkeypatch) -> None:
+    async def scenario(_, node, *others):
+        storage = node.process.storage
+        storage._journal.last_stamps = {}  # as after a failed stat
+        with monkeypatch.context() as patched, suppress(StorageError):
+            patched.setattr(SqliteFile, "xRead", Mock(side_effect=apsw.IOError("disk I/O error")))
+            storage.check_files()
+        assert storage.gone
+        await asyncio.sleep(3)
+        assert (storage.gone, node.problems()) == (None, {})
+
+    run_scenario(scenario)
+
+
+def test_a_failed_write_of_a_file_object_is_simulated(run_scenario, monkeypatch) -> None:
+    monkeypatch.setattr(failing_calls, "FIRST_CHANCE", 0.3)
+    monkeypatch.setattr(failing_calls, "RARE_CHANCE", 0)
+    monkeypatch.setattr(failing_calls, "SHARE_OF_CALLS", 1)
+    monkeypatch.setattr(failing_calls, "SPELLS_S", [0])
+    failures = []
+
+    async def scenario(operator, node, *_):
+        calls = failing_calls.FailingCalls(operator, lambda: True, failures.append)
+        calls._chosen = failing_calls.OF_OPEN_FILES
+        for _ in range(10):
+            await node.ask("INCR", "count")
+            await node.ask("RAFT", "COMPACT")
+        calls._chosen = ()
+
+    run_scenario(scenario)
+    assert any(failure.startswith("write() in ChunkWriter") for failure in failures)
 
 
 def test_a_file_that_cannot_be_examined_is_not_missing(tmp_path, monkeypatch) -> None:
