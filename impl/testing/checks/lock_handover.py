@@ -62,7 +62,9 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
         await asyncio.sleep(pauses_s[candidate])
     await check_leader("first")
     may_leave.set()
-    await asyncio.wait(standing, timeout=15 * step_s)
+    await asyncio.sleep(5 * step_s)  # any later, the place of one who gave up would have lapsed
+    assert "third" in entered, f"a lock is not handed on at once: {entered}"
+    await asyncio.wait(standing, timeout=10 * step_s)
     in_turn = ["first", "second", "third", *len(standing) * ["again"]]
     assert entered == in_turn, f"a lock is not handed on in turn: {entered}"
     await asyncio.gather(*standing)
