@@ -105,7 +105,7 @@ CONSTANTS: dict[str, list[float]] = {
     "impl.consensus.node.snapshots.compaction.LARGE": [500],
     "impl.consensus.storage.journal.DELETED_BYTES_PER_APPEND": [1],
     "impl.consensus.storage.snapshots._PIECE": [100],
-    "impl.consensus.transport.connections.RECEIPT_BYTES": [300],
+    "impl.consensus.transport.connections.RECEIPT_BYTES": [4000],  # an offer is never long
     "impl.embedding.codec.pieces.BATCH_ITEMS": [1, 2],
     "impl.embedding.codec.pieces.BUDGET": [2, 8],
     "impl.embedding.codec.pieces.PIECE_BYTES": [8],
