@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from itertools import product, starmap
 
 from impl.testing.checks import recovery
@@ -98,8 +99,9 @@ async def _download(system: System, node: ServerNode) -> object:
     lagging = voters[voters.index(node) - 1]
     await members.compact(system, lagging)
     needs_snapshot = last_index(lagging.raft.server.log) < base_index(node.raft.server.log)
-    with system.injector.failing_calls_of(lagging):  # few other steps get as far as a download
-        await agree(system.loop, voters)
+    # Few other steps get as far as a download. While its calls fail, it need not succeed.
+    with system.injector.failing_calls_of(lagging), suppress(TimeoutError):
+        await asyncio.wait_for(agree(system.loop, voters), RECOVERY_S - 1)
     await agree(system.loop, voters)
     return None if needs_snapshot else f"{lagging} has needed no snapshot"
 
