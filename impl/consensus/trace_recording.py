@@ -13,8 +13,9 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, fields
-from errno import ENOSPC
+from errno import EAGAIN, ENOSPC
 from io import FileIO
 from itertools import count
 from pathlib import Path
@@ -130,13 +131,7 @@ class Recorder:
     def __init__(
         self, directory: Path, *, cluster: str, max_bytes: int, with_values: bool = False
     ) -> None:
-        """Record into ``directory``, keeping the total size of the files near ``max_bytes``.
-
-        Raises ``DirectoryInUse`` if another recorder writes there.
-        """
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._lock = lock(directory / "lock")
-        sign(self._lock)
+        """Record into ``directory``, keeping the total size of the files near ``max_bytes``."""
         self._directory = directory
         self._cluster = cluster
         self._file_bytes = max_bytes // FILES
@@ -146,7 +141,19 @@ class Recorder:
         """Whether no file has been written since the process started."""
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="recorder", daemon=True)
-        self._thread.start()
+
+    def open(self) -> None:
+        """Begin to write. Raises ``OSError``, or ``DirectoryInUse`` if another recorder does."""
+        self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._lock = lock(self._directory / "lock")
+        with ExitStack() as on_failure:
+            on_failure.callback(os.close, self._lock)
+            sign(self._lock)
+            try:
+                self._thread.start()
+            except RuntimeError:
+                raise OSError(EAGAIN, "the system refuses a thread for the recording") from None
+            on_failure.pop_all()
 
     def __call__(self, before: Server, event: Event, after: Server, effects: Effects) -> None:
         """Queue one step. The values are immutable, so the thread can write them later."""
@@ -160,28 +167,28 @@ class Recorder:
         os.close(self._lock)
 
     def _run(self) -> None:
-        """Write until the recorder is closed. While the disk is full, events wait."""
-        is_full = is_closed = False
+        """Write until the recorder is closed. While writing fails, events wait."""
+        has_failed = is_closed = False
         while not is_closed:
-            is_closed = is_full and self._closing.wait(RETRY_S)  # then this is the last attempt
+            is_closed = has_failed and self._closing.wait(RETRY_S)  # then this is the last attempt
             try:
                 return self._write_files()
             except OSError as error:
-                if not is_full:
-                    log.error("recording is delayed until the disk has space: %s", error)
-                is_full = True
+                if not has_failed:
+                    log.error("recording is delayed until its files can be written: %s", error)
+                has_failed = True
 
     def _write_files(self) -> None:
         """Write successive files until the recorder is closed and the queue is empty."""
         numbers = count(max((number for number, _ in files_in(self._directory)), default=0) + 1)
         while self._queue or self._wait():
             path = self._directory / f"{next(numbers):08}.events"
-            try:
-                with path.open("wb", buffering=0) as file:
+            with path.open("wb", buffering=0) as file:
+                try:
                     self._write(file)
-            finally:
-                if not path.stat().st_size:
-                    path.unlink()
+                finally:
+                    if not path.stat().st_size:
+                        path.unlink()
             self._remove_old()
 
     def _remove_old(self) -> None:
