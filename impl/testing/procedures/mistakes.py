@@ -14,6 +14,7 @@ from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.checks import fencing
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.procedures import members
+from impl.testing.procedures.wrong_commands import expect_refusal
 from impl.testing.simulator.nodes import ServerNode
 from spec.recovery.replacement import is_voter
 
@@ -66,6 +67,7 @@ async def start_stale_copy(
     fencing.check_intact_nodes(operator.nodes)
     fencing.check_ready_replicas(operator.nodes)
     assert node.process.health.is_stopped, f"a stale copy is not fenced: {node}"
+    await expect_refusal(system.node("leader"), "ACCEPT-ROLLBACK")  # the others have a quorum
     node.flags["listen_clients"] = clients
     await members.rejoin(system, node)
 

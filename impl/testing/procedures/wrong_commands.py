@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.procedures import members
 from impl.testing.simulator.nodes import ServerNode
 
 REFUSALS = "REFUSED", "NOTLEADER", "NOLEADER", "ERR"
@@ -18,11 +19,14 @@ async def send_all(system: System, selector: NodeSelector) -> None:
     for target in dict.fromkeys([node, leader]):
         await asyncio.gather(*(expect_refusal(target, each) for each in _invalid(system, target)))
     await leader.ask("RAFT", "MEMBER", "REMOVE", node.member, "DRYRUN")
-    for learner in system.operator.joining:
-        await leader.ask("RAFT", "MEMBER", "PROMOTE", learner.member, "DRYRUN")
-        await leader.ask("RAFT", "MEMBER", "LEARN", _place_of(learner), "DRYRUN")
+    if len(voters) >= 3:
+        async with members.stuck_addition(system) as (new, _):
+            for learner in sorted(system.operator.joining, key=str):
+                await leader.ask("RAFT", "MEMBER", "PROMOTE", learner.member, "DRYRUN")
+                await leader.ask("RAFT", "MEMBER", "LEARN", _place_of(learner), "DRYRUN")
+            await leader.ask("RAFT", "MEMBER", "REMOVE", new.member)
     now = set(system.operator.voters()) or voters
-    assert now == voters, f"a refused command or a dry run changes the voters: to {now}"
+    assert now == voters, f"a refused, cancelled or dry command changes the voters: to {now}"
 
 
 async def expect_refusal(node: ServerNode, command: str) -> None:
@@ -43,6 +47,6 @@ def _invalid(system: System, target: ServerNode) -> list[str]:
         *("MEMBER REMOVE 99", "MEMBER PROMOTE 99", f"MEMBER PROMOTE {voter.member}"),
         *(f"MEMBER ADD {_place_of(voter)}", f"MEMBER LEARN {_place_of(voter)}"),
         *("MEMBER ADD 99=0.0.0.0:8099", "MEMBER ADD 99=127.0.0.1:8098 99=127.0.0.1:8099"),
-        f"MEMBER TAKEOVER {target.member}",
+        *("MEMBER ADD ,", "MEMBER ADD 98=127.0.0.1:8098", f"MEMBER TAKEOVER {target.member}"),
         "MEMBER REMOVE " + " ".join(str(each.member) for each in system.voters()),
     ]
