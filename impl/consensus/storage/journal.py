@@ -382,9 +382,13 @@ class _Watermark:
 # --- The journal --------------------------------------------------------------------------------
 
 
-def _connect(path: Path, flags: int) -> apsw.Connection:
+def _connect(path: Path, *, is_new: bool = False) -> apsw.Connection:
+    flags = apsw.SQLITE_OPEN_READWRITE | (apsw.SQLITE_OPEN_CREATE if is_new else 0)
     db = apsw.Connection(str(path), flags=flags)
     try:
+        # A clean stop leaves the same files as a crash, and rejected files stay unmodified. This
+        # comes before any read, or closing after a failed one would delete the write-ahead log.
+        db.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, int(not is_new))
         db.pragma("locking_mode", "exclusive")  # no shared memory file, no locks per transaction
         db.pragma("journal_mode", "wal")
         db.pragma("synchronous", "full")
@@ -404,10 +408,12 @@ def _rewrite(path: Path) -> None:
     """
     if exists(path):
         file = apsw.VFSFile("", str(path), [apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_WAL, 0])
-        for start in range(0, file.xFileSize(), _PIECE):
-            file.xWrite(file.xRead(min(_PIECE, file.xFileSize() - start), start), start)
-        file.xSync(apsw.SQLITE_SYNC_FULL)
-        file.xClose()
+        try:
+            for start in range(0, file.xFileSize(), _PIECE):
+                file.xWrite(file.xRead(min(_PIECE, file.xFileSize() - start), start), start)
+            file.xSync(apsw.SQLITE_SYNC_FULL)
+        finally:
+            file.xClose()
 
 
 def _was_emptied(wal: Path) -> bool:
@@ -489,10 +495,8 @@ class Journal:
                 grow(directory / "journal.db-wal", wal_bytes)
             with _sqlite_errors(self._path):
                 _rewrite(directory / "journal.db-wal")
-                self._db = _connect(self._path, apsw.SQLITE_OPEN_READWRITE)
+                self._db = _connect(self._path)
                 on_failure.callback(self._db.close)
-                # A clean stop leaves the same files as a crash, and rejected files stay unmodified.
-                self._db.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             with disk_errors(directory):
                 self.last_stamps = self.file_stamps()
                 """The result of ``file_stamps`` when the files were last known to be intact."""
@@ -503,10 +507,9 @@ class Journal:
         """Create the files of an empty journal, durably, in an empty directory."""
         start = _digest(bytes(identity))
         _Watermark.create(directory / "watermark", bytes(identity), start)
-        flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE
         base = _base_record(bytes(identity), PersistentState(configuration=configuration), 0, start)
         path = directory / "journal.db"
-        with _sqlite_errors(path, is_new=True), closing(_connect(path, flags)) as db:
+        with _sqlite_errors(path, is_new=True), closing(_connect(path, is_new=True)) as db:
             db.execute("CREATE TABLE journal (sequence INTEGER PRIMARY KEY, record BLOB NOT NULL)")
             db.execute("INSERT INTO journal VALUES (0, ?)", (base,))
 

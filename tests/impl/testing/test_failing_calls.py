@@ -145,16 +145,34 @@ def test_one_failed_stat_does_not_count_as_a_lost_file(run_scenario, monkeypatch
     run_scenario(scenario)
 
 
-def test_a_journal_is_examined_again_after_one_failed_read(run_scenario, monkeypatch) -> None:
-    async def scenario(_, node, *others):
-        storage = node.process.storage
+@pytest.mark.parametrize("name", ["xRead", "xFileSize", "xWrite", "xSync"])
+def test_a_journal_outlives_each_failure_while_it_is_reopened(run_scenario, name) -> None:
+    original = getattr(SqliteFile, name)
+
+    def reopen(storage, failing: int) -> bool:
+        """Let one call fail, after this number of others. Return whether there were so many."""
+        calls = count()
+
+        def once(*arguments):
+            if next(calls) == failing:
+                raise apsw.IOError("disk I/O error")
+            return original(*arguments)
+
         storage._journal.last_stamps = {}  # as after a failed stat
-        with monkeypatch.context() as patched, suppress(StorageError):
-            patched.setattr(SqliteFile, "xRead", Mock(side_effect=apsw.IOError("disk I/O error")))
+        with patch.object(SqliteFile, name, once), suppress(StorageError):
             storage.check_files()
-        assert storage.gone
+        return next(calls) > failing
+
+    async def scenario(_, node, *others):
+        storage, failing = node.process.storage, 0
+        while reopen(storage, failing):
+            storage.check_files()
+            assert storage.gone is None, f"call {failing} has failed"
+            failing += 1
+        assert failing > 0
         await asyncio.sleep(3)
-        assert (storage.gone, node.problems()) == (None, {})
+        assert node.problems() == {}
+        assert await node.ask("SET", "key", "value") == b"OK"
 
     run_scenario(scenario)
 
