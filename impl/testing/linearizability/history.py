@@ -252,7 +252,8 @@ class History:
         A key that it sets may by then be past its Unix time. Only the log expires the others.
         """
         deadlines = [r.expires_at for at in version.records if (r := version.live(at))]
-        latest_ms = min(filter(None, deadlines), default=version.time_ms + DAY_MS) - 1
+        tomorrow_ms = max(version.time_ms, int(self._began_ms)) + DAY_MS  # a new log has no time
+        latest_ms = min(filter(None, deadlines), default=tomorrow_ms) - 1
         outcomes = [*self._reference.outcomes(request, database, version, latest_ms)]
         return (outcome for outcome in outcomes if not outcome.change)
 
