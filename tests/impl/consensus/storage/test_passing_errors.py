@@ -27,7 +27,7 @@ def test_a_node_that_cannot_read_a_received_snapshot_stops(run_scenario, good_ch
 
     async def scenario(operator, *_):
         leader, follower, _ = operator.by_role()
-        follower.process.peers.is_cut_off = follower.may_fail = True
+        follower.process.peers.is_cut_off = True
         await leader.ask("SET", "k", "new")
         await leader.ask("RAFT", "COMPACT")
         files = follower.raft._compaction.files
@@ -51,7 +51,7 @@ def test_a_node_stays_stopped_if_the_unreadable_snapshot_also_names_its_leader(r
             raise OSError(errno.EIO, "Input/output error")
             yield
 
-        follower.process.peers.is_cut_off = follower.may_fail = True
+        follower.process.peers.is_cut_off = True
         await leader.ask("SET", "k", "new")
         await leader.ask("RAFT", "COMPACT")
         with patch.object(raft._compaction.files, "chunks", fail):
