@@ -1,4 +1,4 @@
-"""The recorder outlives each failure of a call. Its thread does not run in the simulator."""
+"""The recorder outlives failed calls of six kinds. Its thread does not run in the simulator."""
 
 from __future__ import annotations
 
