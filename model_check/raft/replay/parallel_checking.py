@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 import sys
+import warnings
 from collections import deque
 from collections.abc import Sequence
 from multiprocessing import get_context
@@ -78,7 +79,9 @@ class Batches:
         process = get_context("fork").Process(
             target=_check_batch, args=(self._checker, self._steps)
         )
-        process.start()
+        # The child takes no lock that another thread may hold.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            process.start()
         self._running.append((self._submitted, process))
         self._checker.skip(self._steps)
         self._submitted += len(self._steps)

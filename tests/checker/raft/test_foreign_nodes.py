@@ -6,6 +6,7 @@ import logging
 import pickle
 import runpy
 from collections import OrderedDict, deque
+from importlib.util import module_from_spec, spec_from_file_location
 
 import pytest
 from hypothesis import Phase, given, seed, settings
@@ -43,7 +44,9 @@ def run_machine(node, examples=300, phases=(Phase.generate,), **options):
 
 
 def node_with(folder, *patches):
-    return runpy.run_path(str(edited(folder, *patches)))["MyNode"]
+    spec = spec_from_file_location("node", edited(folder, *patches))
+    spec.loader.exec_module(module := module_from_spec(spec))
+    return module.MyNode
 
 
 def check(capsys, node, *more):
