@@ -15,9 +15,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from types import FrameType
-from typing import TypeVar
 
-T = TypeVar("T")
 Handler = Callable[[int, FrameType | None], object]
 POLL_S = 0.1
 
@@ -40,7 +38,9 @@ def deferring_signals() -> Iterator[None]:
         yield
 
 
-def first_completed(futures: Collection[Future[T]], timeout_s: float = math.inf) -> set[Future[T]]:
+def first_completed[T](
+    futures: Collection[Future[T]], timeout_s: float = math.inf
+) -> set[Future[T]]:
     """Wait until some of the futures are done, and return those. At the timeout, return none."""
     deadline = time.monotonic() + timeout_s
     while True:

@@ -6,7 +6,7 @@ check-all: check-tests check-proofs check-searches check-mutants ## run every ch
 # Each check leaves a stamp, so a second run repeats only what has not passed since its sources changed.
 DONE := build/checked
 stamps = $(addprefix $(DONE)/,$(1))
-OF_DEPENDENCIES := dependencies-lowest-direct dependencies-highest ray-tests
+OF_DEPENDENCIES := dependencies-lowest-direct dependencies-highest
 TESTS := $(call stamps,quick-tests slow-tests long-tests stateful manual $(OF_DEPENDENCIES))
 PROOFS := $(call stamps,proofs lemmas prover-tests)
 SEARCHES := $(call stamps,features five-servers refinement model-tests checker-tests)
@@ -55,23 +55,19 @@ on_python = PYTHON="$(1)" VENV=$(VENV)/$$(basename "$(1)")
 run-quick-tests:
 	.ci/pythons | while read -r python; do $(MAKE) test $(call on_python,$$python) </dev/null || exit; done
 
+# CI runs them on the newest Python.
 run-slow-tests:
-	newest=$$(.ci/pythons | sed -n 1p); $(MAKE) test-slow $(call on_python,$$newest)
+	oldest="$(OLDEST)"; $(MAKE) test-slow $(call on_python,$$oldest)
 
 run-long-tests:
 	$(LONG_TESTS) --ignore=tests/checker --ignore=tests/proof
 	$(PYTEST) tests/spec --hypothesis-profile fresh
 
-# The lowest versions have wheels only for the oldest Python, and so may Ray.
 run-dependencies-%:
-	"$$(.ci/pythons | sed -n '$$p')" -m venv --clear $(VENV)/$*
+	"$(OLDEST)" -m venv --clear $(VENV)/$*
 	$(VENV)/$*/bin/python -m pip install --quiet 'uv>=0.13'
 	$(VENV)/$*/bin/uv pip install --quiet --python $(VENV)/$* --resolution $* --editable '.[test]'
 	$(subst $(RUN),$(VENV)/$*/bin/python,$(PYTEST))
-
-run-ray-tests:
-	$(MAKE) $(VENV)/ray/with-test $(VENV)/ray/with-cluster VENV=$(VENV)/ray PYTHON="$$(.ci/pythons | sed -n '$$p')"
-	$(VENV)/ray/bin/python -m pytest -m '' tests/checker/scale/test_distributed_search.py
 
 run-stateful: stateful
 run-stateful-mutants: stateful-mutants

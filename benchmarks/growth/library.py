@@ -129,7 +129,7 @@ def save_and_load(trial: Trial) -> None:
     asyncio.run(run())
     with trial.timed():
         backup_directory(Notes, trial.folder / "n1", trial.folder / "stopped")
-        new = place(trial) | {"data_dir": trial.folder / "new"}
+        new: dict[str, Any] = place(trial) | {"data_dir": trial.folder / "new"}
         restore(trial.folder / "live", cluster="new", **new)
 
 

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import hiredis
 
@@ -17,7 +16,6 @@ from benchmarks.common import ROOT
 from impl.client.connection import Word, encode
 from impl.store.cli.local_cluster import HOST, LocalCluster, wait_until_listening
 
-T = TypeVar("T")
 PATIENCE_S = 60.0
 POLL_S = 0.05
 
@@ -52,7 +50,7 @@ def ask(port: int, *words: Word) -> object:
         return connection.pipeline([words])[0]
 
 
-def wait_for(poll: Callable[[], T | None], what: str, patience_s: float = PATIENCE_S) -> T:
+def wait_for[T](poll: Callable[[], T | None], what: str, patience_s: float = PATIENCE_S) -> T:
     """Return the first true result of ``poll``, which may fail while a server is starting."""
     deadline, failure = time.monotonic() + patience_s, None
     while time.monotonic() < deadline:

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from impl.client.client import Change, Client
 from impl.errors import OutcomeUnknown
 from impl.threaded import Threaded
-
-R = TypeVar("R")
-P = ParamSpec("P")
 
 
 class BlockingClient(Threaded):
@@ -31,7 +28,7 @@ class BlockingClient(Threaded):
         )
         super().__init__(self._client.__aenter__)
 
-    def call(
+    def call[**P, R](
         self,
         method: Callable[Concatenate[Client, P], Awaitable[R]],
         /,

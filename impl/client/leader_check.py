@@ -122,7 +122,7 @@ class LeaderCheck:
                 self._round_trip_s = now() - asked_at
         except TimeoutError:
             self._patience_s = min(2 * self._patience_s, IDLE_S)  # the network may be slow
-        except (OSError, hiredis.ReplyError):
+        except OSError, hiredis.ReplyError:
             pass
         else:
             self._patience_s = 2 * LATE_S + CONNECT_ROUND_TRIPS * self._round_trip_s

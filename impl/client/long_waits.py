@@ -68,7 +68,7 @@ async def _probe(connect: Connect, silence_s: float, on_answer: Callable[[], Non
                         on_answer()
                         limit.reschedule(now() + silence_s)
                         await asyncio.sleep(PROBE_S)
-        except (ConnectionAbortedError, hiredis.ReplyError):
+        except ConnectionAbortedError, hiredis.ReplyError:
             on_answer()  # the node refuses another client, so it is alive
         except OSError:
             pass

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 import msgspec
 
@@ -32,7 +32,7 @@ EXPIRED = Failure(
 ACKNOWLEDGED = Failure("ERR", "the session no longer waits for this request")
 TOO_MANY = Failure("ERR", f"the session waits for {MAX_OUTSTANDING} results already")
 
-Packed: TypeAlias = tuple[int, int, int, dict[int, object]]
+Packed = tuple[int, int, int, dict[int, object]]
 
 
 class _Session(msgspec.Struct):

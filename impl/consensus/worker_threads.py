@@ -6,12 +6,10 @@ import asyncio
 import threading
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar, cast
-
-T = TypeVar("T")
+from typing import cast
 
 
-async def in_thread(work: Callable[..., T], *args: object) -> T:
+async def in_thread[T](work: Callable[..., T], *args: object) -> T:
     """Run a function in a thread, or else here: no executor works after the main thread's end."""
     is_first = partial(threading.Lock().acquire, blocking=False)
 

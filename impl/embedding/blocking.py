@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Concatenate, Generic, ParamSpec, TypeVar, Unpack
+from typing import Concatenate, Unpack
 
 from impl.embedding.member.lifecycle import Status
 from impl.embedding.options import Options
@@ -12,12 +12,8 @@ from impl.embedding.replicated import Replicated
 from impl.errors import OutcomeUnknown, StoppedInDoubt
 from impl.threaded import Threaded
 
-S = TypeVar("S")
-R = TypeVar("R")
-P = ParamSpec("P")
 
-
-class Blocking(Threaded, Generic[S]):
+class Blocking[S](Threaded):
     """A ``Replicated`` whose methods block, with the same arguments and exceptions.
 
     It starts at once, in a thread of its own, and any thread may use it. It stops at ``close()``,
@@ -36,17 +32,17 @@ class Blocking(Threaded, Generic[S]):
         self._inner = Replicated(kind, member=member, members=members, data_dir=data_dir, **options)
         super().__init__(self._inner.__aenter__)
 
-    def call(
+    def call[**P, R](
         self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
     ) -> R:
         """Run a command on every member exactly once; see ``Replicated.call``."""
         return self._run(lambda: self._inner.call(method, *args, **named), OutcomeUnknown)
 
-    def read(self, query: Callable[[S], R], *, stale: bool = False) -> R:
+    def read[R](self, query: Callable[[S], R], *, stale: bool = False) -> R:
         """Evaluate ``query`` on the object, and return a copy; see ``Replicated.read``."""
         return self._run(lambda: self._inner.read(query, stale=stale))
 
-    def until(self, condition: Callable[[S], R | None], timeout_s: float | None = None) -> R:
+    def until[R](self, condition: Callable[[S], R | None], timeout_s: float | None = None) -> R:
         """Wait until ``condition`` returns a true value, and return it. Raises ``TimeoutError``."""
         return self._run(lambda: self._inner.until(condition, timeout_s))
 

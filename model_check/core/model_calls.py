@@ -93,7 +93,7 @@ def _malformed(outcome: Any) -> str:
     try:
         for _, _ in outcome.sends:
             pass
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return f"must send a tuple of pairs (receiver, message), not {written(outcome.sends)}"
     if not isinstance(outcome.facts, (tuple, list)):
         return f"must return a tuple of facts, not {written(outcome.facts)}"

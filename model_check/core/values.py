@@ -13,11 +13,10 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cache
 from operator import eq
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from model_check.core.errors import ModelError
 
-T = TypeVar("T")
 PLAIN = frozenset({int, str, bytes, type(None)})
 """Types whose values are the same if they are equal."""
 
@@ -59,7 +58,7 @@ def among(value: Any, others: Iterable[Any]) -> bool:
     return any(same(value, other) for other in others)
 
 
-class Numbering(Generic[T]):
+class Numbering[T]:
     """Interned values, numbered in the order in which they were first seen."""
 
     def __init__(self) -> None:
@@ -86,7 +85,7 @@ class Numbering(Generic[T]):
         return self._others.get(Content(value))
 
 
-class Numbered(dict[T, int]):
+class Numbered[T](dict[T, int]):
     """Interns keys that are made of numbers, in the order in which they are looked up."""
 
     def __init__(self, *first: T) -> None:
@@ -157,7 +156,7 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         case Set():
             return len({*numbered([*one, *other])}) == len(one)
         case Sequence() if not isinstance(one, str | bytes | range):
-            return all(map(same, one, other))
+            return all(map(same, one, other, strict=False))
         case _:
             names = attributes_in(one)
     for name in names:

@@ -51,7 +51,7 @@ def read(file: Path) -> Scenario:
         if not all(isinstance(words, str) for words in (setup, *steps)):
             raise TypeError("the setup or a step is no text")
         return scenario_of(steps, str(file), setup)
-    except (ValueError, LookupError, TypeError, RecursionError, ElementTree.ParseError):
+    except ValueError, LookupError, TypeError, RecursionError, ElementTree.ParseError:
         raise BadTrace(
             f"{file} has no steps: give a scenario, or a trace as .txt, .json, .itf.json, .svg or "
             ".html"

@@ -7,7 +7,7 @@ defines one be imported. The quantifiers and properties are those of the core.
 """
 
 from model_check.core.errors import ModelError
-from model_check.core.model import Action, AnyOutcome, Fact, Message, Outcome, Outcomes, State
+from model_check.core.model import AnyOutcome, Outcome, Outcomes
 from model_check.core.properties import (
     AllFacts,
     AllMessages,
@@ -28,7 +28,6 @@ from model_check.model.omission import Omission
 from model_check.model.temporal import Eventually, Goal, StepGroup
 
 __all__ = [
-    "Action",
     "AllFacts",
     "AllMessages",
     "AllStates",
@@ -42,10 +41,8 @@ __all__ = [
     "Cell",
     "Channel",
     "Eventually",
-    "Fact",
     "Goal",
     "Look",
-    "Message",
     "Model",
     "ModelError",
     "Omission",
@@ -54,7 +51,6 @@ __all__ = [
     "Property",
     "Quantifier",
     "Sent",
-    "State",
     "StepGroup",
     "Witness",
 ]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial, update_wrapper
-from typing import Any, TypeVar
+from typing import Any
 
 from model_check.core.errors import ModelError, ask, definition_of
 from model_check.core.values import show, written
@@ -18,12 +18,11 @@ from model_check.model.diagram_style import Look
 from model_check.model.interface import AnyModel, Channel, Model
 from model_check.model.omission import Omission
 
-SomeModel = TypeVar("SomeModel", bound=AnyModel)
 DEFAULTS = ("model_check.core.model", Model.__module__, "model_check.channels.shared_memory")
 """The modules of the default methods. They run on the view, so what they call is guarded."""
 
 
-def guarded(model: SomeModel) -> SomeModel:
+def guarded[SomeModel: AnyModel](model: SomeModel) -> SomeModel:
     """Return a model of the same class and attributes, whose methods call those of this one."""
     view = object.__new__(type(model))  # ``copy`` would run code of the model
     state: Any = object.__getstate__(model)
@@ -59,7 +58,7 @@ def _call(
         found = ask(subject, list, found)
     try:
         return convert(found, *arguments)
-    except (TypeError, ValueError, ArithmeticError, AttributeError):
+    except TypeError, ValueError, ArithmeticError, AttributeError:
         problem = ModelError(f"{name}() of the model must return {wanted}, not {written(found)}")
         raise problem.at(definition_of(method)) from None
 

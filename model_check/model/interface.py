@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from model_check.core.errors import ModelError
-from model_check.core.model import Action, CoreModel, Fact, Message, Outcome, State
+from model_check.core.model import CoreModel, Outcome
 from model_check.core.properties import Sent
 from model_check.core.values import names_in, show
 from model_check.model.diagram_style import Look
@@ -53,7 +53,7 @@ class Channel:
         return "messages arrive " + ", ".join(happens)
 
 
-class Model(CoreModel[State, Message, Action, Fact]):
+class Model[State, Message, Action, Fact](CoreModel[State, Message, Action, Fact]):
     """A protocol of processes. Only ``processes`` and ``initial_states`` must be given."""
 
     name: str = "model"

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from model_check.core.errors import ModelError, ask
 from model_check.core.properties import AllFacts, AllMessages, AllStates, Quantifier, Sent, truth
 
-T = TypeVar("T")
 
-
-def itself(state: T) -> T:
+def itself[T](state: T) -> T:
     """Return the whole state."""
     return state
 
@@ -45,7 +43,7 @@ class Goal:
     down: tuple[frozenset[int], ...] = (frozenset(),)
     """Sets of processes that are down: the goal is checked once for each set."""
 
-    def ask(self, function: Callable[..., T], *arguments: object) -> T:
+    def ask[T](self, function: Callable[..., T], *arguments: object) -> T:
         """Call one of the goal's functions, and convert any exception to a ``ModelError``."""
         return ask(f"goal {self.name}:", function, *arguments)
 

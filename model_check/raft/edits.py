@@ -19,7 +19,7 @@ def changed_rules() -> str:
         found = subprocess.run(
             command, cwd=Path(spec.__file__).parent, capture_output=True, timeout=5
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     diff = found.stdout.decode(errors="replace")
     names = re.findall(r"^@@ .* @@ (?:def|class) (\w+)", diff, re.MULTILINE)

@@ -27,7 +27,7 @@ def matches(logged: Any, value: Any) -> bool:
             if not isinstance(logged, list) or len(logged) != len(value):
                 return False
             if isinstance(value, Sequence):
-                return all(map(matches, logged, value))
+                return all(map(matches, logged, value, strict=True))
             table = [[matches(one, member) for member in value] for one in logged]
             return all(map(any, table)) and all(map(any, zip(*table, strict=True)))
     # JSON has one type of numbers, but true is not one of them.

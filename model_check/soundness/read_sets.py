@@ -16,11 +16,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, is_dataclass
 from itertools import count
 from threading import Lock
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from model_check.core.values import Content, Numbering, names_in
 
-T = TypeVar("T")
 INSTRUMENTATION_LOCK = Lock()
 """Only one thread at a time may instrument classes."""
 LEFT, RIGHT = range(2)
@@ -103,7 +102,7 @@ class ReadSets:
             setattr(kind, name, slot)
         INSTRUMENTATION_LOCK.release()
 
-    def cases(self, function: Callable[..., T], pairs: Pairs) -> Iterator[tuple[Pairs, T]]:
+    def cases[T](self, function: Callable[..., T], pairs: Pairs) -> Iterator[tuple[Pairs, T]]:
         """Divide pairs into cases in which a function reads the same, each with its result."""
         pending = [pairs]
         while pending:
@@ -146,7 +145,7 @@ class ReadSets:
     ) -> Group:
         """Return the values of one argument; ``derive`` is ``CoreModel.derived_states``."""
         copies = [*map(self._copy, values)]
-        members = [*map(Argument, numbers, copies)]
+        members = [*map(Argument, numbers, copies, strict=False)]
         derived = derive(copies) if self._is_recording else ()
         self._alive += copies, derived
         for i, member in enumerate(members):

@@ -118,7 +118,7 @@ class Graph(Native):
     def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
         """Return global states as rows of numbers: processes, facts, and messages if requested."""
         rows = self.states.all().take(states, axis=0)
-        messages = np.zeros(len(rows), np.uint32)
+        messages: Words = np.zeros(len(rows), np.uint32)
         if with_messages:
             components = np.flatnonzero(np.bincount(rows[:, :-1].reshape(-1)))
             buffers = Numbered[tuple[int, Buffers]]()
@@ -144,7 +144,8 @@ class Graph(Native):
     def _processes_of(self, rows: Words) -> Words:
         parts = np.frombuffer(self._parts, np.uint32)
         first: Words = rows[:, :-1] * (BUFFERS + self.struct.processes)
-        return parts.take(first + int(lib.STATE))
+        processes: Words = parts.take(first + int(lib.STATE))
+        return processes
 
     def _tokens(self, position: int, sent: Buffers) -> Numbers:
         """Return the numbers of the messages in flight from the process at a position."""

@@ -143,4 +143,4 @@ class Interleaving(Graph):
 
 
 def _set_all(states: Sequence[Shared], name: str, values: Iterable[object]) -> None:
-    deque(map(vars(Shared)[name].__set__, states, values), maxlen=0)
+    deque(map(vars(Shared)[name].__set__, states, values, strict=False), maxlen=0)

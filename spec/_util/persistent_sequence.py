@@ -18,7 +18,7 @@ CHUNK = 128
 """The number of items in a chunk. The list of chunks is copied once per chunk appended."""
 
 
-class Entries(Sequence[T_co], Generic[T_co]):
+class Entries(Sequence[T_co], Generic[T_co]):  # noqa: UP046, since covariance is not inferred
     """An immutable sequence: the items of ``chunks`` from ``skipped`` on, then those of ``tail``.
 
     Each chunk has ``CHUNK`` items and the tail has fewer. ``skipped`` is less than ``CHUNK``, and 0

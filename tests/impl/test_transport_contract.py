@@ -9,7 +9,6 @@ import asyncio
 import socket
 import ssl
 import struct
-import sys
 from contextlib import suppress
 from dataclasses import dataclass
 from unittest.mock import Mock
@@ -394,7 +393,7 @@ def test_a_closed_server_waits_for_its_connections(contexts):
         return has_waited
 
     simulated, real = on_each_loop(case, contexts)
-    assert (simulated, real) == (True, [sys.version_info >= (3, 12, 1), False])
+    assert (simulated, real) == (True, [True, False])
 
 
 def test_a_handshake_outlasts_its_server(contexts):

@@ -1,7 +1,6 @@
 """List the ``except`` clauses and the branches that the random stateful tests never run.
 
 Exits with 1 if an example fails, or a part of the core has less than 90 % of its branches.
-Measuring is nearly free with Python 3.14.
 """
 
 from __future__ import annotations

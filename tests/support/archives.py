@@ -11,7 +11,7 @@ from typing import BinaryIO
 def extract(archive: Path | BinaryIO, directory: Path, only: tuple[str, ...] = ("",)) -> Path:
     """Extract the files whose paths begin with one of ``only``, and return the directory.
 
-    ``extractall`` has no spelling that Python 3.11.2 accepts and 3.12 does not warn of.
+    Unlike ``extractall``, it decompresses an archive once for all tests, and writes sparse files.
     """
     for member, content in _cached(archive) if isinstance(archive, Path) else _read(archive):
         if not member.name.startswith(only):

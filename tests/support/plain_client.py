@@ -48,7 +48,7 @@ class PlainClient:
         """Send commands in one write, and return the last result. Disconnect if one fails."""
         try:
             return await self._exchange(commands)
-        except (NotExecuted, UnknownOutcome):
+        except NotExecuted, UnknownOutcome:
             self.close()
             raise
 
@@ -70,7 +70,7 @@ class PlainClient:
                     parser.feed(await reader.readuntil(b"\n"))
                     while (reply := parser.gets()) is not False:
                         replies.append(result_of(reply))
-        except (OSError, EOFError, TimeoutError):
+        except OSError, EOFError, TimeoutError:
             raise UnknownOutcome from None
         return replies[-1]
 

@@ -163,8 +163,8 @@ def check_files(settings: Settings, together: Sequence[str], optional: Sequence[
         raise ConfigError(Option(next(iter(given))), " also requires ", *required)
     for name, path in given.items():
         try:
-            is_file = S_ISREG(path.stat().st_mode)  # Path.is_file hides errors from Python 3.14 on
-        except (FileNotFoundError, NotADirectoryError, ValueError):
+            is_file = S_ISREG(path.stat().st_mode)  # Path.is_file hides errors
+        except FileNotFoundError, NotADirectoryError, ValueError:
             is_file = False
         except OSError as error:
             raise ConfigError(Option(name), f" {path}: {error.strerror}") from None

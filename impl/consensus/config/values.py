@@ -47,7 +47,7 @@ def parse_seconds(text: str) -> Seconds:
     assert parts is not None, "it matches any text"
     try:
         seconds = float(parts[1]) * TIMES[parts[2]]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         raise ConfigError(f"{text[:80]!r} is not a duration: give it as 150ms or 1.5s") from None
     if not 0 < seconds < float("inf"):
         raise ConfigError(f"{text[:80]!r} is not a duration: it must be above 0")

@@ -278,7 +278,7 @@ class SnapshotFiles:
             if self._verified_mtime.get(data, changed_at) != changed_at or self._suspect == data:
                 self.verify(data)
                 self._suspect = None
-        except (FileNotFoundError, StorageError):
+        except FileNotFoundError, StorageError:
             return False
         self._verified_mtime = {data: changed_at}
         return True

@@ -11,7 +11,7 @@ from concurrent.futures import Executor, Future
 from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 
 from impl.consensus.storage.files import DiskFull, StorageError
 from impl.consensus.storage.snapshots import Announcement, SnapshotFileReceiver, SnapshotFileWriter
@@ -20,7 +20,6 @@ from spec.events import Persist
 
 log = logging.getLogger("impl.storage.threads")
 
-T = TypeVar("T")
 
 SAMPLES, RECENT_S = 5, 10.0
 """How many writes estimate the speed of a disk, and for how long the estimate holds."""
@@ -248,7 +247,7 @@ class SnapshotThread:
 
         self._spawn(writing())
 
-    def _in_thread(self, work: Callable[[], T]) -> asyncio.Future[T]:
+    def _in_thread[T](self, work: Callable[[], T]) -> asyncio.Future[T]:
         return self._loop.run_in_executor(self._thread, work)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:

@@ -6,13 +6,9 @@ import os
 import sys
 import threading
 from collections.abc import Callable
-from typing import TypeVar, TypeVarTuple
-
-R = TypeVar("R")
-Arguments = TypeVarTuple("Arguments")
 
 MAX_DEPTH = 1200
-"""How deep arrays and maps may be nested. Some releases of Python 3.12 allow C code only 1,500."""
+"""How deep arrays and maps may be nested. The previous release reads no more."""
 FRAMES_PER_LEVEL = 6
 """More than any codec, or ``copy.deepcopy``, needs."""
 MAX_LIMIT = 2**31 - 1
@@ -29,7 +25,7 @@ def _reset_lock() -> None:
 os.register_at_fork(after_in_child=_reset_lock)
 
 
-def with_deep_stack(function: Callable[[*Arguments], R], *args: *Arguments) -> R:
+def with_deep_stack[*Arguments, R](function: Callable[[*Arguments], R], *args: *Arguments) -> R:
     """Call a function that walks a value, and that can be repeated without harm.
 
     If it reaches the recursion limit, it is called again while that limit is raised.

@@ -158,7 +158,7 @@ def _zone_of(words: list[str]) -> tzinfo | None:
         case [key]:
             try:
                 return ZoneInfo(key)
-            except (KeyError, ValueError, OSError):
+            except KeyError, ValueError, OSError:
                 raise Unreadable(f"this host lacks the time zone {key}; install tzdata") from None
         case [offset, ""]:
             return timezone(int(offset) * MICROSECOND)

@@ -122,5 +122,5 @@ def names_of(parts: list[str]) -> str:
 def _load(path: Path) -> Checksum | None:
     try:
         return msgspec.json.decode(path.read_bytes(), type=Checksum)
-    except (OSError, ValueError, msgspec.DecodeError):
+    except OSError, ValueError, msgspec.DecodeError:
         return None

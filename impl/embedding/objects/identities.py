@@ -126,11 +126,11 @@ class Search:
     def _first_of(self, kind: type, batch: range) -> Sequence[int]:
         """Return the places whose object is at no earlier place, and note the others."""
         ids = map(id, self._values[batch.start : batch.stop])
-        firsts = [*map(self._first_place.setdefault, ids, batch)]
+        firsts = [*map(self._first_place.setdefault, ids, batch, strict=True)]
         for name, constant in self._constants_of(kind).items():
             if (place := self._first_place.get(id(constant))) is not None:
                 self._noted.constants[place] = name
-        if not any(is_later := [*map(ne, firsts, batch)]):
+        if not any(is_later := [*map(ne, firsts, batch, strict=True)]):
             return batch
         self._noted.shared += compress(batch, is_later)
         self._noted.firsts += compress(firsts, is_later)
@@ -146,7 +146,7 @@ class Search:
     ) -> Iterator[int]:
         sizes = [*map(len, containers)]
         items = chain.from_iterable(map(items_of, containers))
-        owners = chain.from_iterable(map(repeat, places, sizes))
+        owners = chain.from_iterable(map(repeat, places, sizes, strict=True))
         positions = map(range, map(neg, sizes), repeat(0)) if are_keys else map(range, sizes)
         steps = chain.from_iterable(positions)
         skipped = 0

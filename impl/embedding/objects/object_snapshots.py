@@ -49,7 +49,7 @@ split = Decoder(tuple[Head, Fields]).decode
 
 def write(
     schema: Schema, state: object, head: Head, chunk_bytes: int = SLICE_BYTES
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Yield the chunks of a snapshot. Raises ``TypeError`` if it could not be restored."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]

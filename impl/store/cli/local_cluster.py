@@ -237,7 +237,7 @@ def ask_http(port: int, path: str) -> dict[str, Any]:
         with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
             connection.request("GET", path)
             response: dict[str, Any] = json.load(connection.getresponse())
-    except (OSError, HTTPException, ValueError):
+    except OSError, HTTPException, ValueError:
         return {}
     return response
 

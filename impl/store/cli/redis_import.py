@@ -420,7 +420,7 @@ def _read_url(text: str) -> tuple[ClusterAccess, int | None]:
         if url.scheme not in ("redis", "rediss") or "@" in url.path + url.query + url.fragment:
             raise ValueError
         address = Address.parse(f"{url.hostname or ''}:{url.port or 6379}")
-    except (ValueError, ConfigError):
+    except ValueError, ConfigError:
         raise ConfigError(
             "this is not a Redis URL: give redis://[USER:PASSWORD@]HOST:PORT, and in a password "
             "write %2F for /, %3F for ?, %23 for # and %5B for ["

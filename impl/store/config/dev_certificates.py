@@ -6,7 +6,6 @@ import datetime
 import ipaddress
 import os
 from pathlib import Path
-from typing import TypeAlias
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -17,7 +16,7 @@ from impl.consensus.config.address import ConfigError
 from impl.consensus.config.tls import member_name
 from spec.state import ServerId
 
-Signed: TypeAlias = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
+type Signed = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
 LOOPBACK = ipaddress.ip_address("127.0.0.1"), ipaddress.ip_address("::1")
 LOCAL = x509.DNSName("localhost"), *map(x509.IPAddress, LOOPBACK)
 SERVER_AND_CLIENT_AUTH = x509.ExtendedKeyUsage(
@@ -47,8 +46,7 @@ def make_development_certificates(directory: Path, cluster: str, members: int) -
 def _signed(name: str, ca: Signed | None = None, uri: str = "") -> Signed:
     """Return a certificate and its key; without ``ca``, a self-signed CA certificate.
 
-    Python 3.13 and later require the key usage extension and both key identifiers (RFC 5280,
-    4.2.1.1 to 4.2.1.3).
+    Python requires the key usage extension and both key identifiers (RFC 5280, 4.2.1.1 to 4.2.1.3).
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])

@@ -8,14 +8,11 @@ large the map is.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Generic, TypeVar
 from weakref import WeakSet
 from zlib import crc32
 
-Value = TypeVar("Value")
 
-
-class ShardedMap(Generic[Value]):
+class ShardedMap[Value]:
     """A sharded hash map with bytes as keys. A key's shard depends only on its bytes."""
 
     def __init__(self, shards: int, original: ShardedMap[Value] | None = None) -> None:

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property, partial
 from itertools import islice
 from types import MethodType
-from typing import TypeAlias
 
 import msgspec
 from sortedcontainers import SortedList
@@ -62,8 +61,8 @@ class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """In milliseconds; 0 if it does not expire."""
 
 
-Operation: TypeAlias = Callable[..., Result]
-Shard: TypeAlias = dict[bytes, Record]
+type Operation = Callable[..., Result]
+type Shard = dict[bytes, Record]
 
 
 def integer(value: bytes) -> int | None:

@@ -10,14 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum, auto
-from typing import Any, TypeVar
+from typing import Any
 
 from impl.machine import Result
 
 FIRST = 3
 """The first wire version."""
-
-Method = TypeVar("Method", bound=Callable[..., Result])
 
 
 class Stores(IntEnum):
@@ -53,21 +51,21 @@ OPERATIONS: dict[str, Declaration] = {}
 """All operations on keys, by name. Importing ``impl.store.data.database`` fills it."""
 
 
-def read(
+def read[Method: Callable[..., Result]](
     since: int, *, is_cheap: bool = False, takes_keys: bool = True
 ) -> Callable[[Method], Method]:
     """Declare an operation that changes nothing. It has the method's name, without ``_``."""
     return _declare("", since=since, writes=False, is_cheap=is_cheap, reads_keys=takes_keys)
 
 
-def write(
+def write[Method: Callable[..., Result]](
     since: int, stores: Stores = Stores.ANYTHING, *, name: str = ""
 ) -> Callable[[Method], Method]:
     """Declare an operation that changes keys. By default it is named as by ``read``."""
     return _declare(name, since=since, writes=True, stores=stores)
 
 
-def _declare(name: str, **about: Any) -> Callable[[Method], Method]:
+def _declare[Method: Callable[..., Result]](name: str, **about: Any) -> Callable[[Method], Method]:
     def declare(method: Method) -> Method:
         OPERATIONS[name or method.__name__.removeprefix("_")] = Declaration(method, **about)
         return method

@@ -12,7 +12,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, islice, takewhile
-from typing import TypeAlias
 
 import msgspec
 
@@ -42,9 +41,9 @@ class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
     database: int = 0
 
 
-Position: TypeAlias = tuple[int, int]
+type Position = tuple[int, int]
 """(revision, number) of an event."""
-Prefix: TypeAlias = tuple[int, bytes]
+type Prefix = tuple[int, bytes]
 """A database number and a key prefix."""
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from math import inf
-from typing import TypeAlias, cast, final
+from typing import cast, final
 
 import msgspec
 
@@ -161,7 +161,7 @@ class LoggedRead(Write):
         return self.read.render(result[0] if isinstance(result, list) else result)
 
 
-Watched: TypeAlias = dict[tuple[int, bytes], tuple[int, int]]
+type Watched = dict[tuple[int, bytes], tuple[int, int]]
 """Maps (database, key) to the key's revision and the store's revision at WATCH (-1 if unknown)."""
 NOT_KNOWN = (-1, -1)
 
@@ -183,7 +183,7 @@ class Watch(Read):
         return OK
 
 
-Step: TypeAlias = Operation | bytes | Queued
+type Step = Operation | bytes | Queued
 """A step of a transaction: an operation of the store, or the reply to a command that needs none."""
 
 
@@ -253,4 +253,4 @@ class ReadChanges(Read):
         return NO_ARRAY if self.protocol == 2 else b"_\r\n"
 
 
-Action: TypeAlias = Write | Read | Local | Admin | Script
+type Action = Write | Read | Local | Admin | Script

@@ -116,7 +116,7 @@ class Parser:
                 if not reader.has_data():
                     is_complete = True
                     break
-        except (hiredis.HiredisError, TypeError):
+        except hiredis.HiredisError, TypeError:
             pass
         finally:
             if not is_complete:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from impl.machine import Failure
 from impl.store.redis.command_actions import Step
 from impl.store.redis.commands.data import Command, Convert, Operation, Refused
@@ -14,7 +12,7 @@ STEP_COST = 100
 """The bytes that a command counts besides its arguments."""
 ABORTED = Failure("EXECABORT", "Transaction discarded because of previous errors.")
 
-Delayed: TypeAlias = list[bytes]
+type Delayed = list[bytes]
 """A connection-level command, which runs at EXEC."""
 
 

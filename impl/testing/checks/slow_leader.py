@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from math import inf
-from typing import TypeVar
 
 from impl.consensus.node.leadership.patience import PATIENCE_S
 from impl.testing.faults.catalog import Nemesis, limiting_bandwidth
 from impl.testing.simulator.background import Background, Work
 from impl.testing.simulator.nodes import Node
-
-N = TypeVar("N", bound=Node)
 
 BYTES_PER_S = 60_000
 """More than a trickle, so that each message by itself excuses the missing heartbeats."""
@@ -23,7 +20,7 @@ MOST_TERMS = 3
 PROMPT_S = 0.5
 
 
-async def check_served_under_load(
+async def check_served_under_load[N: Node](
     nemesis: Nemesis,
     voters: Sequence[N],
     write_much: Callable[[N], Work],

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
+from typing import Any, Concatenate, Self, Unpack, cast
 
 from impl.embedding.classes.schema import Schema
 from impl.embedding.options import Options
@@ -16,19 +16,16 @@ from impl.testing.objects.misuse_detection import StrictMachine
 from impl.testing.simulator.clusters import Cluster
 from impl.testing.simulator.nodes import EmbeddedNode
 
-S = TypeVar("S")
-R = TypeVar("R")
-P = ParamSpec("P")
 Use = Callable[[Replicated[Any]], Awaitable[object]]
 
 SETTINGS: Options = {"snapshot_entries": 8, "request_timeout": 30, "heartbeat": 0.1}
 """Snapshots are frequent, so that short tests restore some."""
 
 
-class _StrictReplicated(Replicated[S]):
+class _StrictReplicated[S](Replicated[S]):
     _machine_type = StrictMachine
 
-    def _evaluate(self, query: Callable[[S], R], time_ms: int) -> R:
+    def _evaluate[R](self, query: Callable[[S], R], time_ms: int) -> R:
         machine = cast(StrictMachine, self._object)
         before = machine.image(machine.state)
         try:
@@ -38,7 +35,7 @@ class _StrictReplicated(Replicated[S]):
                 machine.report("a read has changed the object: only a @command may")
 
 
-class ObjectNode(EmbeddedNode[Replicated[S]]):
+class ObjectNode[S](EmbeddedNode[Replicated[S]]):
     """Runs a program that embeds a ``Replicated``."""
 
     kind: type[S]
@@ -61,7 +58,7 @@ class ObjectNode(EmbeddedNode[Replicated[S]]):
     def _on_exit(self, reason: str | None) -> None:
         super()._on_exit(None if self._is_removed else reason)
 
-    async def call(self, begin: Callable[[], Awaitable[R]]) -> R:
+    async def call[R](self, begin: Callable[[], Awaitable[R]]) -> R:
         """Run a coroutine in the process, which outlives the removal of its member."""
         return await (begin() if self._is_removed else super().call(begin))
 
@@ -70,12 +67,12 @@ class ObjectNode(EmbeddedNode[Replicated[S]]):
         return await self.request(partial(use, self.host))
 
 
-class _Objects(Cluster[ObjectNode[S]]):
+class _Objects[S](Cluster[ObjectNode[S]]):
     def _create(self, member: int, port: int) -> ObjectNode[S]:
         return ObjectNode(self.loop, self._disks, member, f"n{member}-{port}")
 
 
-class Simulation(Generic[S]):
+class Simulation[S]:
     """Members of a replicated object, with simulated time, network and disks; use it in ``with``.
 
     One seed always gives the same run, and time passes only inside these methods. They raise
@@ -148,20 +145,22 @@ class Simulation(Generic[S]):
 
         return self._simulation.run(find(), 60)
 
-    def spawn(self, member: int, work: Callable[[Replicated[S]], Awaitable[R]]) -> asyncio.Task[R]:
+    def spawn[R](
+        self, member: int, work: Callable[[Replicated[S]], Awaitable[R]]
+    ) -> asyncio.Task[R]:
         """Start ``work`` in a member's process. If that crashes, it ends in ``OutcomeUnknown``."""
         node = self._node(member)
         return self._simulation.loop.create_task(node.call(lambda: work(node.host)))
 
-    def result(self, task: Awaitable[R]) -> R:
+    def result[R](self, task: Awaitable[R]) -> R:
         """Let time pass until a task has ended, and return its result."""
         return self._simulation.run(task)
 
-    def run(self, member: int, work: Callable[[Replicated[S]], Awaitable[R]]) -> R:
+    def run[R](self, member: int, work: Callable[[Replicated[S]], Awaitable[R]]) -> R:
         """Run ``work`` in a member's process, and return its result."""
         return self.result(self.spawn(member, work))
 
-    def call(
+    def call[**P, R](
         self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
     ) -> R:
         """Call a command at an available member, if possible one with its version of the class."""
@@ -180,7 +179,7 @@ class Simulation(Generic[S]):
         machines = [cast(StrictMachine, node.host._object) for node in self._nodes.values()]
         return max(machine.called_at_ms for machine in machines)
 
-    def read(self, query: Callable[[S], R]) -> R:
+    def read[R](self, query: Callable[[S], R]) -> R:
         """Read at some available member."""
         return self.run(self._any(), lambda replicated: replicated.read(query))
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import is_dataclass
 from datetime import datetime, time, timezone
-from enum import Enum, Flag
+from enum import Enum
 from types import NoneType
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -49,8 +49,6 @@ class _Pickler(pickle.Pickler):
         zone = value.tzinfo if isinstance(value, datetime | time) else None
         has_own_factory = getattr(value, "default_factory", None) not in (None, *BUILT_IN)
         has_plain_zone = type(zone) in (NoneType, timezone, ZoneInfo)
-        if isinstance(value, Flag):  # early Python 3.11 combines the members by a function
-            return type(value), (value.value,)
         if isinstance(value, msgspec.Struct):  # its own way calls a function for keywords
             return _struct, (type(value), msgspec.structs.asdict(value))
         if isinstance(value, Mapping) and (has_own_factory or not _is_plain(type(value))):
@@ -86,7 +84,7 @@ def _struct(kind: type, fields: dict[str, object]) -> object:
 
 
 def _attribute(kind: object, name: str) -> object:
-    """Stand in for ``getattr``, by which a zone is pickled, and in early Python 3.11 an enum."""
+    """Stand in for ``getattr``, by which a zone is pickled, and an enum in older files."""
     if (kind, name) == (ZoneInfo, "_unpickle"):
         return lambda key, _is_cached: ZoneInfo(key)
     if not (isinstance(kind, type) and issubclass(kind, Enum)):

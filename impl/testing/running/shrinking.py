@@ -7,12 +7,11 @@ import re
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from impl.testing.running.calls import Call
 from impl.testing.running.replay import failure_of
 
-T = TypeVar("T")
 Choice = tuple[str, object]
 """An item or a key of one argument of ``start``."""
 
@@ -77,7 +76,7 @@ def _only(name: str, items: Any, choices: Sequence[Choice]) -> object:
     return {key: items[key] for key in kept} if isinstance(items, Mapping) else kept
 
 
-def narrow(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+def narrow[T](items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
     """Return a run of adjacent items that fails alone: none, a half, a quarter, and so on.
 
     Deleting a step changes the timing of all later ones, so a long run often passes by chance. A
@@ -93,7 +92,7 @@ def narrow(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence
     return items
 
 
-def minimize(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+def minimize[T](items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
     """Return a subsequence that still fails, and passes without any one of its items.
 
     It tries to drop all items at once, then each half, each quarter, and so on.

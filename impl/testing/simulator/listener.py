@@ -37,7 +37,7 @@ class Listener:
         self.count_connections(0)
 
     async def wait_closed(self) -> None:
-        """Wait until every connection has ended too, as asyncio does from Python 3.12.1 on."""
+        """Wait until every connection has ended too, as asyncio does."""
         await self._is_over.wait()
 
     def count_connections(self, change: int) -> None:

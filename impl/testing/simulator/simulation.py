@@ -12,21 +12,18 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from unittest.mock import patch
 from uuid import UUID
 
 from impl.testing.simulator.filesystem import Disks
 from impl.testing.simulator.network import NetworkLoop
 
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., object])
-
 MEMORY = Path("/dev/shm")
 """Where the nodes' files are kept, if this directory exists."""
 
 
-def with_room_for_calls(function: F) -> F:
+def with_room_for_calls[F: Callable[..., object]](function: F) -> F:
     """Make a function begin a stack chunk that is large enough for all that it calls.
 
     CPython keeps frames in chunks of 16 KiB, and may map and unmap one at each call that crosses
@@ -44,7 +41,7 @@ class Simulation(NamedTuple):
     disks: Disks
 
     @with_room_for_calls
-    def run(self, work: Awaitable[T], timeout_s: float = 900) -> T:
+    def run[T](self, work: Awaitable[T], timeout_s: float = 900) -> T:
         """Advance virtual time until ``work`` is done, and return its result.
 
         Raises ``AssertionError`` if a node has failed in a way that no fault explains, or has

@@ -97,7 +97,7 @@ class _Loader(SourceFileLoader):
         """Raise ``OSError``, which disables the bytecode cache."""
         raise OSError
 
-    def source_to_code(self, data: Any, path: Any, *_: Any, **__: Any) -> CodeType:
+    def source_to_code(self, data: Any, path: Any, *_: Any, **__: Any) -> CodeType:  # type: ignore[override]
         """Compile with the settings substituted for constants, so that derived values follow."""
         tree = _Settings().visit(ast.parse(data, path))
         return compile(tree, path, "exec", dont_inherit=True)

@@ -42,7 +42,7 @@ def parse_value(name: str, text: str, default: object) -> Any:
         if type(default) in COLLECTIONS and isinstance(tree, ast.Set):
             tree = ast.Tuple(tree.elts)  # in the order in which it was written
         value = ast.literal_eval(tree)
-    except (ValueError, SyntaxError, TypeError):
+    except ValueError, SyntaxError, TypeError:
         if has_brackets:
             raise UsageError(f"--set {name}={text}: cannot parse it; quote its strings") from None
     try:

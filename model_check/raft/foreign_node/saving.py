@@ -130,7 +130,8 @@ class Saver:
                 return self._makers.setdefault(value, lambda: value), (), None, (), ()
         except Exception as error:
             raise Unsavable(first_line(error)) from None
-        make, arguments, state, items, pairs = (*reduced, None, None, None)[:5]
+        padded: tuple[Any, ...] = (*reduced, None, None, None)
+        make, arguments, state, items, pairs = padded[:5]
         return make, arguments, state, tuple(items or ()), tuple(pairs or ())
 
     def restore(self, saved: Saved, made: list[Any] | None = None) -> Any:

@@ -7,14 +7,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import UnionType
-from typing import Any, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, get_args, get_origin, get_type_hints
 
 from spec._util.fast_replace import replace
 from spec.state import ClientId, IndexOf, ServerId
 
 PROCESS_IDS = (ServerId, ClientId)
 """The types whose values are process ids."""
-T = TypeVar("T")
 Renamer = Callable[[Mapping[int, int], Any], Any]
 
 
@@ -69,6 +68,6 @@ def _renamer(kind: Any) -> Renamer | None:
     return None
 
 
-def _reuse_if_equal(before: T, after: T) -> T:
+def _reuse_if_equal[T](before: T, after: T) -> T:
     """Return ``before`` if renaming changed nothing, since identical objects compare fastest."""
     return before if after == before else after

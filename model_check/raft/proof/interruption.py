@@ -15,13 +15,12 @@ from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor, 
 from contextlib import contextmanager
 from multiprocessing.synchronize import Event
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 import z3
 
 from impl.deferred_signals import POLL_S, deferring_signals, first_completed
 
-T = TypeVar("T")
 GC_THRESHOLD = 50_000
 """The GC threshold of a worker. z3 terms are many and acyclic, so the default one costs 10%."""
 
@@ -45,14 +44,14 @@ def check(solver: Any) -> Any:
                 wait([answer], POLL_S)
 
 
-def result_of(future: Future[T]) -> T:
+def result_of[T](future: Future[T]) -> T:
     """Wait for a result, or raise ``KeyboardInterrupt`` once the proof must stop."""
     while not completed([future], POLL_S):
         pass
     return future.result()
 
 
-def completed(futures: Collection[Future[T]], timeout_s: float) -> set[Future[T]]:
+def completed[T](futures: Collection[Future[T]], timeout_s: float) -> set[Future[T]]:
     """Wait for some of the futures, or raise ``KeyboardInterrupt`` if the proof must stop."""
     if _must_stop.is_set():
         raise KeyboardInterrupt

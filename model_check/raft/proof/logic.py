@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Annotated, Any, TypeAlias
+from typing import Annotated, Any
 
 import z3
 
@@ -22,16 +22,16 @@ class Sort:
     is_number: bool = False
 
 
-Server: TypeAlias = Annotated[Any, Sort("Server")]
-ServerSet: TypeAlias = Annotated[Any, Sort("ServerSet")]
-Configuration: TypeAlias = Annotated[Any, Sort("Configuration")]
-Value: TypeAlias = Annotated[Any, Sort("Value")]
-Request: TypeAlias = Annotated[Any, Sort("Request")]
-Read: TypeAlias = Annotated[Any, Sort("Read")]
-Term: TypeAlias = Annotated[Any, Sort("Term", is_number=True)]
-Index: TypeAlias = Annotated[Any, Sort("Index", is_number=True)]
-Truth: TypeAlias = Annotated[Any, Sort("Truth")]
-Formula: TypeAlias = Any
+Server = Annotated[Any, Sort("Server")]
+ServerSet = Annotated[Any, Sort("ServerSet")]
+Configuration = Annotated[Any, Sort("Configuration")]
+Value = Annotated[Any, Sort("Value")]
+Request = Annotated[Any, Sort("Request")]
+Read = Annotated[Any, Sort("Read")]
+Term = Annotated[Any, Sort("Term", is_number=True)]
+Index = Annotated[Any, Sort("Index", is_number=True)]
+Truth = Annotated[Any, Sort("Truth")]
+type Formula = Any
 """A Python bool, or a z3 formula."""
 
 UNCLEAR = z3.Bool("unclear")
@@ -88,7 +88,7 @@ def smaller(a: Any, b: Any) -> Any:
     return choose(a <= b, a, b)
 
 
-Predicate: TypeAlias = Callable[[Any], Formula]
+type Predicate = Callable[[Any], Formula]
 
 
 def every(

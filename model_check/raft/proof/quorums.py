@@ -14,16 +14,16 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import product
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 
 from model_check.raft.proof.logic import Formula, all_of, implies
 from model_check.raft.proof.prover import Obligation
 
-Name: TypeAlias = str
+type Name = str
 """A letter that names a set of servers."""
-Sizes: TypeAlias = Any
+type Sizes = Any
 """An object whose ``size`` method returns the size of the intersection of named sets."""
 
 

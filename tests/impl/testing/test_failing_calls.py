@@ -35,7 +35,7 @@ MODULES = {"os", "fcntl", "shutil", "socket", "mmap", "select", "subprocess", "t
 UNLISTED_OF_PATHS = {"symlink_to", "hardlink_to", "readlink", "lchmod", "samefile", "owner"}
 """All other methods of ``Path`` end in a call that can fail."""
 HIDING_ERRORS = {"exists", "is_file", "is_dir"}
-"""These methods of ``Path`` take any error for a missing file, from Python 3.14 on."""
+"""These methods of ``Path`` take any error for a missing file."""
 MADE_OF_OTHERS = """
     shutil.rmtree shutil.copytree shutil.copyfileobj
     tempfile.TemporaryFile tempfile.NamedTemporaryFile tempfile.TemporaryDirectory tempfile.mkdtemp

@@ -29,7 +29,7 @@ def test_soak_history_round_trips_through_a_file(tmp_path: Path) -> None:
     for words in ((b"GET", b"a"), (b"APPEND", b"a", b"2,"), (b"GET", b"b"), *[(b"INCR", b"a")] * 2):
         try:
             asyncio.run(history.add(words, ask))
-        except (UnknownOutcome, NotExecuted):
+        except UnknownOutcome, NotExecuted:
             continue
     operations = history.take()
     save(operations, tmp_path / "history")

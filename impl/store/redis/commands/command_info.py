@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from impl.store.data.database import integer
 from impl.store.data.glob import matches
 from impl.store.redis.commands.data import SYNTAX, Command, Refused
 
-Known: TypeAlias = Mapping[str, Command[Any]]
-T = TypeVar("T")
+type Known = Mapping[str, Command[Any]]
 _IMPLIED = {"readonly": "read", "admin": "dangerous"}
 _CATEGORIES = (
     *("keyspace", "read", "write", "string", "stream", "pubsub", "admin", "fast", "slow"),
@@ -72,7 +71,7 @@ def every(commands: Iterable[Command[Any]]) -> Iterator[Command[Any]]:
         yield from command.subcommands.values()
 
 
-def add_help(command: Command[T], make_handler: Callable[[Callable[..., object]], T]) -> None:
+def add_help[T](command: Command[T], make_handler: Callable[[Callable[..., object]], T]) -> None:
     """Add the subcommand HELP, which lists the others."""
     lines: list[object] = [
         f"{command.name.upper()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"

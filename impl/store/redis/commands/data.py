@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import getrandbits
-from typing import Generic, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from impl.machine import Failure
 from impl.store.data import floats
@@ -17,11 +17,10 @@ from impl.store.data.database import INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, inte
 from impl.store.data.operations import OPERATIONS, Declaration, Stores
 from impl.store.redis.commands import syntax
 
-Operation: TypeAlias = tuple[object, ...]
+type Operation = tuple[object, ...]
 """A name and arguments, as ``KeyValueStore`` takes them."""
-Convert: TypeAlias = Callable[[list[bytes]], Operation]
+type Convert = Callable[[list[bytes]], Operation]
 """Converts a command's arguments to an operation; raises ``Refused``."""
-T = TypeVar("T")
 MANY = 1 << 30
 """The argument limit of a command that has no limit of its own."""
 
@@ -41,7 +40,7 @@ class Refused(Exception):
 
 
 @dataclass(slots=True, eq=False)
-class Command(Generic[T]):
+class Command[T]:
     """A command and its metadata for COMMAND. Flags and categories are those of Redis 7."""
 
     name: str
@@ -88,7 +87,7 @@ class Command(Generic[T]):
         return options
 
 
-def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
+def table[T](*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
     """Build a command table.
 
     A string gives the flags, categories and key access of the commands that follow it. A subcommand
@@ -147,7 +146,7 @@ def _flags_of(declaration: Declaration) -> str:
     return "write,denyoom"
 
 
-def within(database: int, operation: T) -> T | Operation:
+def within[T](database: int, operation: T) -> T | Operation:
     """Wrap a store operation so that it runs in the Redis database with this number."""
     return ("in", database, operation) if database else operation
 

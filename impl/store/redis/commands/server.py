@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from math import inf
 from time import time
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 from impl.store.data.database import KEY_BYTES, integer
 from impl.store.redis.clients.interfaces import SessionView
@@ -28,9 +28,9 @@ from impl.store.redis.session import Session
 from impl.store.redis.watching.change_stream import parse
 from impl.store.redis.watching.tracking import enabled
 
-Handler: TypeAlias = Callable[[Session, list[bytes]], Action]
+type Handler = Callable[[Session, list[bytes]], Action]
 """Returns the action of a command; raises ``Refused``."""
-Compute: TypeAlias = Callable[[Session, list[bytes]], object]
+type Compute = Callable[[Session, list[bytes]], object]
 _NO_SLOTS = "This instance has cluster support disabled"
 
 

@@ -13,9 +13,8 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
-from typing import TypeAlias
 
-Options: TypeAlias = dict[bytes, list[bytes]]
+type Options = dict[bytes, list[bytes]]
 """The options that a client gave, each with its arguments."""
 _WORDS = re.compile(r"\.\.\.|[][()|]|[^][()|\s.]+").findall
 _TYPES = {

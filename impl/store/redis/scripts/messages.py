@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from typing import TypeAlias
 
 import msgspec
 
@@ -13,7 +12,7 @@ from impl.store.data.database import Record
 MAX_LUA_S = 2.0
 """The CPU time after which a script's worker ends itself."""
 
-Records: TypeAlias = dict[bytes, Record | None] | None
+type Records = dict[bytes, Record | None] | None
 """The present records of some keys. ``None`` withdraws all that the worker has been sent."""
 
 
@@ -36,7 +35,7 @@ class Job(msgspec.Struct, array_like=True):
     """The ``maxmemory`` of the node that received it."""
 
 
-Start: TypeAlias = tuple[Job, tuple[int, int, float], int, Records, int]
+type Start = tuple[Job, tuple[int, int, float], int, Records, int]
 """To the worker: a script, its store's times and revision, its keys, and ``predicted_bytes``."""
 
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from model_check.raft.proof.logic import (
     Formula,
@@ -51,7 +51,6 @@ class Effect:
 
 
 Action = Callable[..., Effect]
-S = TypeVar("S", bound=State)
 
 
 # --- Elections (§5.1, §5.2, §5.4.1) -------------------------------------------------------------
@@ -189,14 +188,14 @@ def accept(s: State, n: Server, m: Request) -> dict[str, Formula]:
     }
 
 
-def acknowledging(s: S, n: Server, m: Request) -> S:
+def acknowledging[S: State](s: S, n: Server, m: Request) -> S:
     """Return the state in which the server follows and has acknowledged the request (§5.3)."""
     term, last = s.current_term(n), s.final_index(m)
     after = s.put(n, is_candidate=False)
     return after.put(n, term, acknowledged=larger(s.acknowledged(n, term), last))
 
 
-def accepted(s: S, n: Server, m: Request, committed: Index) -> S:
+def accepted[S: State](s: S, n: Server, m: Request, committed: Index) -> S:
     """Return the state after follower n acknowledges m and commits up to ``committed`` (§5.3)."""
     newer = committed > s.commit_index(n)
     return acknowledging(s, n, m).put(

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, Self, TypeAlias
+from typing import Annotated, Any, Self
 
 from model_check.raft.proof.logic import (
     Configuration,
@@ -30,7 +30,7 @@ from model_check.raft.proof.logic import (
     put,
 )
 
-Function: TypeAlias = Callable[..., Any]
+type Function = Callable[..., Any]
 
 
 @dataclass(frozen=True, kw_only=True)

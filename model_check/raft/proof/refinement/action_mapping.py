@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from model_check.raft.proof.protocol import actions as act
 from model_check.raft.proof.protocol import snapshots as compaction
@@ -42,7 +42,7 @@ from spec.messages import (
 )
 from spec.state import Candidate, Configuration, Follower, Index, Leader, Reads, Server
 
-Call: TypeAlias = tuple[Action, tuple[Any, ...]]
+type Call = tuple[Action, tuple[Any, ...]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

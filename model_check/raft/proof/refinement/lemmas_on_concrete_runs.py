@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from operator import itemgetter
-from typing import Any, TypeAlias
+from typing import Any
 
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.raft_model import RaftModel
@@ -40,8 +40,8 @@ from spec.properties.base import Step
 from spec.properties.history_variables import remembered
 from spec.state import ClientId, Entry, Index, Leader, Log, RequestId, Server
 
-Packet: TypeAlias = tuple[int, int, Message]
-Table: TypeAlias = frozenset[tuple[tuple[Any, ...], Any]]
+type Packet = tuple[int, int, Message]
+type Table = frozenset[tuple[tuple[Any, ...], Any]]
 
 TRIES = 20
 """The number of attempts that a random walk makes to find a non-stuttering step."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from model_check.raft.proof.protocol import reads as reading
 from model_check.raft.proof.protocol.actions import Action
@@ -26,7 +26,7 @@ from spec.messages import (
 )
 from spec.state import NO_READS, NO_ROUND, Index, Leader, Read, Reads, Round, Server, ServerId, Term
 
-Name: TypeAlias = tuple[Term, Round]
+type Name = tuple[Term, Round]
 """The ID of a round: the term of its leader, and its number."""
 
 

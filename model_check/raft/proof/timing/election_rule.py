@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 from z3 import And, If, Not, Or
@@ -17,7 +17,7 @@ from z3 import And, If, Not, Or
 from model_check.raft.proof.logic import Formula, Server, Term
 from spec.extensions.check_quorum import MAX_MISSED
 
-Servers: TypeAlias = Callable[[Server], Formula]
+type Servers = Callable[[Server], Formula]
 """A set of servers, given by its membership condition."""
 
 FOLLOWER, CANDIDATE, LEADER = map(z3.IntVal, range(3))

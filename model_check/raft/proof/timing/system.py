@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 from z3 import And, ForAll, If, Implies
@@ -31,8 +31,8 @@ from model_check.raft.proof.timing.election_rule import (
 )
 from spec.driver.timers import MISSED_AFTER
 
-Time: TypeAlias = Any
-Field: TypeAlias = Callable[..., Any]
+type Time = Any
+type Field = Callable[..., Any]
 SERVER, INT, REAL, BOOL = z3.DeclareSort("Server"), z3.IntSort(), z3.RealSort(), z3.BoolSort()
 
 D, T_MIN, T_MAX = z3.Reals("D Tmin Tmax")

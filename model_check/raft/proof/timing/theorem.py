@@ -11,7 +11,7 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 import z3
 from z3 import And, Implies, Not, Or
@@ -23,7 +23,7 @@ from model_check.raft.proof.timing.election_rule import CANDIDATE, FOLLOWER, LEA
 from model_check.raft.proof.timing.system import Action, D, Environment, State, a, b, is_up, k, t
 from spec.extensions.check_quorum import MAX_MISSED
 
-Lemmas: TypeAlias = dict[str, Formula]
+type Lemmas = dict[str, Formula]
 """Formulas by name. Their variables ``a``, ``b``, ``k`` and ``t`` are universally quantified."""
 
 

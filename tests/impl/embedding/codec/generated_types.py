@@ -142,7 +142,7 @@ def are_equal(one, other):
     for kind in dict, list, tuple:
         if isinstance(one, kind) and isinstance(other, kind) and len(one) == len(other):
             items = (each.items() if kind is dict else each for each in (one, other))
-            return all(map(are_equal, *items))
+            return all(map(are_equal, *items, strict=False))
     return repr(one) == repr(other) or one == other
 
 

@@ -53,7 +53,7 @@ class Load:
             try:
                 client.incr("load")
                 self.acknowledged += 1
-            except (redis.RedisError, OSError):
+            except redis.RedisError, OSError:
                 self.unknown += 1
                 self._stop.wait(0.05)
 

@@ -74,5 +74,5 @@ def test_make_names_an_old_python_and_replaces_its_environment(tmp_path: Path) -
     refused = make(old)
     (line,) = (refused.stdout + refused.stderr).splitlines()
     assert refused.returncode
-    assert "Python 3.11 or later is needed" in line
+    assert "Python 3.14 or later is needed" in line
     assert f"-m venv --clear {tmp_path}" in make(sys.executable).stdout

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from itertools import islice
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 
-Facts: TypeAlias = dict[int, Any]
+type Facts = dict[int, Any]
 """Formulas without quantifiers, by z3 term ID."""
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 
@@ -33,7 +33,7 @@ VARIABLES: list[Any] = []
 size = z3.Function("size", SET, INT)
 common = z3.Function("in_both", SET, SET, SET)
 in_one_alone = z3.Function("in_one_alone", SET, SET, SERVER)
-Term: TypeAlias = Any
+type Term = Any
 """A z3 term (not a Raft term)."""
 
 

@@ -6,7 +6,7 @@ Each function yields a name, a formula, and source text that locates a line that
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 
@@ -17,7 +17,7 @@ from spec.events import DurableUpTo, PersistEntries, Receive
 from spec.messages import InstallSnapshot, ReadIndexRequest
 from spec.properties.base import Step
 
-Facts: TypeAlias = Iterator[tuple[str, Term, str]]
+type Facts = Iterator[tuple[str, Term, str]]
 
 
 def same_data(step: Step) -> Facts:
