@@ -392,9 +392,26 @@ def test_model_errors_are_reported_as_on_the_default_network(message, initial, s
         check(Faulty(FIFO))
 
 
-def test_in_place_mutation_is_detected_in_nested_tuples():
+@dataclass(frozen=True, slots=True)
+class Holder:
+    """A record around a value."""
+
+    held: object
+
+
+CONTAINERS = {
+    "tuple": lambda value: (1, value),
+    "named tuple": lambda value: Sent(0, 1, value),
+    "dataclass": Holder,
+    "set": lambda value: frozenset({value}),
+}
+
+
+@pytest.mark.parametrize("inner", CONTAINERS)
+@pytest.mark.parametrize("outer", CONTAINERS)
+def test_in_place_mutation_is_detected_inside_containers(outer, inner):
     values, counter = Numbering(), Counter()
-    values.of((1, Sent(0, 1, ((counter,),))))
+    values.of(CONTAINERS[outer](CONTAINERS[inner]((counter,))))
     reject_mutated_values(values)
     counter.count()
     with pytest.raises(ModelError, match="in place"):
