@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import builtins
 import logging
 import os
 import random
+import sys
 import time
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, field, fields, make_dataclass
@@ -57,6 +59,13 @@ def made(*declared, method=nothing, **more):
 )
 def test_a_class_that_cannot_be_replicated_is_refused(kind, text):
     with pytest.raises(TypeError, match=text):
+        Replicated(kind, **PLACE)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs frozendict")
+def test_a_frozendict_is_refused_since_a_snapshot_would_copy_what_it_shares():
+    kind = made(("x", builtins.frozendict[str, list[int]], builtins.frozendict()))
+    with pytest.raises(TypeError, match=r"Made\.x .* frozendict has no encoding; use a dict"):
         Replicated(kind, **PLACE)
 
 
