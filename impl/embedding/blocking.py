@@ -1,7 +1,5 @@
 """A replicated dataclass for code without asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Concatenate, Unpack

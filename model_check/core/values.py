@@ -5,8 +5,6 @@ same fields. A model can distinguish them, so every cache of its values must too
 formats values for traces.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass

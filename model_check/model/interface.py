@@ -4,8 +4,6 @@
 the texts of reports and diagrams.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any

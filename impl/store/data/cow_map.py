@@ -5,8 +5,6 @@ shard before it first changes it. No operation therefore takes longer than one s
 large the map is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from weakref import WeakSet
 from zlib import crc32

@@ -1,7 +1,5 @@
 """A user's replicated object on simulated members, behind methods that block."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ Names, options and error messages are those of Redis 7, so that its clients work
 ``impl/store/redis/session.py`` has the commands that depend on the connection (MULTI, HELLO, ...).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import getrandbits
