@@ -1,8 +1,8 @@
 """Interning by content: two values are the same only if all their parts have the same types.
 
 Python calls ``1`` and ``True`` equal, and two records of different ``NamedTuple`` classes with the
-same fields. A model can distinguish them, so every cache of its values must too. This module also
-formats values for traces.
+same fields, and two mappings with their keys in another order. A model can distinguish them, so
+every cache of its values must too. This module also formats values for traces.
 """
 
 import re
@@ -150,7 +150,8 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         case _ if names or type(one).__hash__ is None:
             pass
         case Mapping():
-            return _have_same_parts({*one.items()}, {*other.items()})
+            # A step can read the order of the keys, which ``==`` ignores.
+            return _are_tuples_same(tuple(one.items()), tuple(other.items()))
         case Set():
             return len({*numbered([*one, *other])}) == len(one)
         case Sequence() if not isinstance(one, str | bytes | range):
