@@ -5,7 +5,9 @@ same fields, and two mappings with their keys in another order. A model can dist
 every cache of its values must too. This module also formats values for traces.
 """
 
+import builtins
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass
 from enum import Enum
@@ -17,6 +19,10 @@ from model_check.core.errors import ModelError
 
 PLAIN = frozenset({int, str, bytes, type(None)})
 """Types whose values are the same if they are equal."""
+FROZEN_DICTS: tuple[type[Any], ...] = ()
+"""``frozendict``, where Python has it."""
+if sys.version_info >= (3, 15):
+    FROZEN_DICTS = (builtins.frozendict,)
 
 
 class Content:
@@ -191,6 +197,9 @@ def show(value: object) -> str:
             return "{" + ", ".join(sorted(map(show, value))) + "}"
         if isinstance(value, tuple):
             return "[" + ", ".join(map(show, value)) + "]"
+        if isinstance(value, FROZEN_DICTS):
+            pairs = (f"{show(key)}: {show(item)}" for key, item in value.items())
+            return "{" + ", ".join(pairs) + "}"
     if isinstance(value, str | bytes) and not value:
         return "''"
     try:

@@ -6,6 +6,7 @@ import ast
 from collections.abc import Sequence
 from typing import Any
 
+from model_check.core.values import FROZEN_DICTS
 from model_check.diagnostics.usage import UsageError
 
 WORDS = {"true": True, "false": False, "null": None}
@@ -14,6 +15,7 @@ COLLECTIONS: dict[type, Any] = {
     range: tuple,
 }
 """The type of a new value, by the type of the default."""
+MAPPINGS = dict, *FROZEN_DICTS
 
 
 def split_settings(given: Sequence[str]) -> dict[str, str]:
@@ -32,7 +34,7 @@ def parse_value(name: str, text: str, default: object) -> Any:
 
     Raises ``UsageError`` if the value cannot take the place of ``default``.
     """
-    is_collection = type(default) in COLLECTIONS or type(default) is dict
+    is_collection = type(default) in COLLECTIONS or type(default) in MAPPINGS
     has_brackets = text.startswith(("(", "[", "{")) and not isinstance(default, str)
     value: Any = text
     try:
@@ -50,7 +52,7 @@ def parse_value(name: str, text: str, default: object) -> Any:
     except TypeError:
         wanted = "true or false" if isinstance(default, bool) else "a number"
         if is_collection:
-            example = "{a: 1, b: 2}" if type(default) is dict else "[a, b]"
+            example = "{a: 1, b: 2}" if type(default) in MAPPINGS else "[a, b]"
             wanted = f"a {type(default).__name__}, such as {example}"
         raise UsageError(f"--set {name}={text}: give {wanted}") from None
 
@@ -65,8 +67,10 @@ def _converted(value: Any, default: Any) -> Any:
         if len(kinds) == 1 and kinds <= COLLECTIONS.keys():
             value = [_converted(inner, next(iter(default))) for inner in value]
         return COLLECTIONS[kind](value)
-    if kind is dict and not isinstance(value, dict | None):
-        raise TypeError
+    if kind in MAPPINGS and value is not None:
+        if not isinstance(value, dict):
+            raise TypeError
+        return kind(value)
     if isinstance(default, int | float) and isinstance(value, str):
         raise TypeError  # any non-empty string would count as true
     return value

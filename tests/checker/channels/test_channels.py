@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import itertools
 import re
+import sys
 from dataclasses import dataclass, replace
 from importlib import import_module
 
@@ -405,6 +407,9 @@ CONTAINERS = {
     "dataclass": Holder,
     "set": lambda value: frozenset({value}),
 }
+if sys.version_info >= (3, 15):
+    CONTAINERS["key"] = lambda value: builtins.frozendict({value: 1})
+    CONTAINERS["value"] = lambda value: builtins.frozendict({1: value})
 
 
 @pytest.mark.parametrize("inner", CONTAINERS)

@@ -75,6 +75,14 @@ def test_a_setting_of_the_wrong_type_is_rejected(run_with, default, text):
     assert output.startswith(f"model_check: --set V={text}: ")
 
 
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs frozendict")
+def test_a_setting_replaces_a_frozendict_by_a_frozendict(run_with):
+    assert "value: frozendict({'a': 1})\n" in run_with("frozendict(x=0)", "{a: 1}")[1]
+    code, output = run_with("frozendict(x=0)", "3")
+    assert code == 2
+    assert "give a frozendict, such as {a: 1, b: 2}" in output
+
+
 @pytest.mark.parametrize("encoding", ["ascii", "cp1252"])
 def test_characters_that_the_terminal_cannot_encode_are_escaped(tmp_path, encoding):
     (tmp_path / "log").write_text('{"node": 2, "event": "\\u4e16"}')
