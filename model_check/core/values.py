@@ -132,6 +132,11 @@ def _are_sets_same(one: frozenset[Any], other: frozenset[Any]) -> bool:
     )
 
 
+def _are_mappings_same(one: Mapping[Any, Any], other: Mapping[Any, Any]) -> bool:
+    """Compare the items in their order, which ``==`` ignores and a step can read."""
+    return _are_tuples_same(tuple(one.items()), tuple(other.items()))
+
+
 def _are_others_same(one: Any, other: Any) -> bool:
     return _are_equal(one, other) and _have_same_parts(one, other)
 
@@ -156,8 +161,7 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         case _ if names or type(one).__hash__ is None:
             pass
         case Mapping():
-            # A step can read the order of the keys, which ``==`` ignores.
-            return _are_tuples_same(tuple(one.items()), tuple(other.items()))
+            return _are_mappings_same(one, other)
         case Set():
             return len({*numbered([*one, *other])}) == len(one)
         case Sequence() if not isinstance(one, str | bytes | range):
@@ -169,6 +173,9 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         right = getattr(other, name, None)
         if _are_equal(left, right):
             if not same(left, right):
+                return False
+        elif type(left) is dict and isinstance(right, dict) and left == right:
+            if not _are_mappings_same(left, right):
                 return False
         elif not name.startswith("_"):  # else it may be a hash that was computed before
             problem = f"two values of {type(one).__name__} compare equal but differ in {name}"
