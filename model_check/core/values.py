@@ -158,10 +158,10 @@ def _have_same_parts(one: Any, other: Any) -> bool:
     """Return whether two equal values of one type, other than tuple, have the same parts."""
     names = names_in(one) or ()
     match one:
+        case Mapping() if not names:
+            return _are_mappings_same(one, other)
         case _ if names or type(one).__hash__ is None:
             pass
-        case Mapping():
-            return _are_mappings_same(one, other)
         case Set():
             return len({*numbered([*one, *other])}) == len(one)
         case Sequence() if not isinstance(one, str | bytes | range):
@@ -174,7 +174,7 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         if _are_equal(left, right):
             if not same(left, right):
                 return False
-        elif type(left) is dict and isinstance(right, dict) and left == right:
+        elif isinstance(left, dict) and isinstance(right, dict) and left == right:
             if not _are_mappings_same(left, right):
                 return False
         elif not name.startswith("_"):  # else it may be a hash that was computed before
