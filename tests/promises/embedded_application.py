@@ -318,6 +318,43 @@ def described(state: Catalogue) -> dict[str, str]:
     return {each.name: repr(getattr(state, each.name)) for each in fields(state)}
 
 
+# --- An object with identities, which snapshots keep since 0.12 -----------------------------------
+
+
+@dataclass(frozen=True)
+class Unset:
+    """The class of a sentinel."""
+
+
+UNSET = Unset()
+
+
+@dataclass
+class Roster:
+    """An object with shared lists, sentinels, and values of another class than the declared one."""
+
+    by_name: dict[str, list[str]] = field(default_factory=dict)
+    in_order: list[list[str]] = field(default_factory=list)
+    cities: list[str | Unset] = field(default_factory=list)
+    fees: list[Decimal] = field(default_factory=list)
+
+    @command
+    def found(self, name: str) -> int:
+        self.by_name[name] = team = [name]
+        self.in_order.append(team)
+        self.cities.append(UNSET)
+        self.fees.append(0)
+        return len(self.in_order)
+
+
+def identities_in(roster: Roster) -> list[tuple[str, bool, bool, type]]:
+    """Return for each team its name, and what a copy of its values would lose."""
+    rows = zip(roster.by_name.items(), roster.in_order, roster.cities, roster.fees, strict=True)
+    return [
+        (name, team is listed, city is UNSET, type(fee)) for (name, team), listed, city, fee in rows
+    ]
+
+
 # --- The state machine of a Replica ---------------------------------------------------------------
 
 WRITES = [b"first", b"", bytes(range(256)), b"raise", 300_000 * b"x", b"last"]

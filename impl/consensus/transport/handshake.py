@@ -19,7 +19,7 @@ from enum import StrEnum
 
 from impl.consensus.transport.wire import RELEASE, Hello, LinkMessage, Offer, Release
 
-OLDEST_RELEASE: Release = 0, 11
+OLDEST_RELEASE: Release = 0, 12
 """The previous release, which is the oldest that shares a cluster with this one."""
 
 
@@ -60,12 +60,10 @@ def why_outdated(first: LinkMessage) -> str:
 
     The reason is a predicate of the sentence "n2 ...".
     """
-    if not isinstance(first, Offer) or not first.has_receipts:
-        theirs = "0.8 or earlier"
-    elif first.release is not None and first.release < OLDEST_RELEASE:
-        theirs = _show(first.release)
-    else:  # this includes 0.9 and 0.10, whose offers equal those of 0.11
+    release = first.release if isinstance(first, Offer) else None
+    if release is not None and release >= OLDEST_RELEASE:
         return ""
+    theirs = "0.11 or earlier" if release is None else _show(release)
     return (
         f"runs release {theirs}, which is too old: upgrade all members to {_show(OLDEST_RELEASE)} "
         f"first, or stop all and start them with {_show(RELEASE)}"

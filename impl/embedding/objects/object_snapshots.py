@@ -1,6 +1,6 @@
 """The snapshot of a replicated dataclass: a MessagePack array of a head and a map of the fields.
 
-The map ends with the ``identities``. Earlier snapshots lack those, and release 0.11 ignores them.
+The map ends with the ``identities``. Snapshots of 0.11 and earlier lack those.
 """
 
 from __future__ import annotations
