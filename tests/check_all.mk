@@ -1,13 +1,13 @@
-# The checks before a release. The Makefile includes this file.
-.PHONY: check-all check-tests check-proofs check-searches check-mutants
+# The gate of a release, and the checks beyond it. The Makefile includes this file.
+.PHONY: check-release check-all check-tests check-proofs check-searches check-mutants
 
-check-all: check-tests check-proofs check-searches check-mutants ## run every check, for hours and with 11 GiB; `make -k check-all` goes on after a failure
+check-all: check-release check-tests check-proofs check-searches check-mutants ## run every check, for hours and with 11 GiB; `make -k check-all` goes on after a failure
 
 # Each check leaves a stamp, so a second run repeats only what has not passed since its sources changed.
 DONE := build/checked
 stamps = $(addprefix $(DONE)/,$(1))
 OF_DEPENDENCIES := dependencies-lowest-direct dependencies-highest
-TESTS := $(call stamps,quick-tests slow-tests long-tests stateful manual $(OF_DEPENDENCIES))
+TESTS := $(call stamps,ci quick-tests slow-tests long-tests stateful manual $(OF_DEPENDENCIES))
 PROOFS := $(call stamps,proofs lemmas prover-tests)
 SEARCHES := $(call stamps,features five-servers refinement model-tests checker-tests)
 MUTANTS_OF_RULES := $(call stamps,rule-mutants proof-mutants mechanical-1 mechanical-2 ladder edits dead-ends other-edits)
@@ -40,10 +40,12 @@ $(call stamps,model-tests ladder edits dead-ends other-edits): $(OF_TESTS) $(cal
 $(call stamps,mechanical-1 mechanical-2): $(addprefix tests/mutants/,__init__.py generated.py of_rules.py)
 $(TESTS) $(MUTANTS_OF_CODE): $(OF_CHECKER) $(call sources,impl checked_raft examples)
 $(call stamps,stateful-mutants): $(call sources,tests/mutants/*.py tests/mutants/found_at_random)
-$(call stamps,quick-tests slow-tests long-tests manual code-mutants $(OF_DEPENDENCIES)): \
+$(call stamps,ci): $(call sources,.ci) Makefile
+$(call stamps,ci quick-tests slow-tests long-tests manual code-mutants $(OF_DEPENDENCIES)): \
 	$(call sources,benchmarks deploy docs tests) $(wildcard *.md) pyproject.toml
 
-check-tests: $(TESTS) ## run the quick tests on every Python and with the lowest and newest dependencies, the slow and long ones, ten minutes of stateful tests, and build the manual
+check-release: $(call stamps,ci proofs rule-mutants proof-mutants stateful) ## run the gate of a release, in about two hours: CI, the proofs, the mutants of the rules, and ten minutes of stateful tests
+check-tests: $(TESTS) ## run CI, the quick tests on every Python and with the lowest and newest dependencies, the slow and long ones, ten minutes of stateful tests, and build the manual
 check-proofs: $(PROOFS) ## run the proofs with two seeds, check that they need each lemma, and run the prover's long tests
 check-searches: $(SEARCHES) ## repeat the searches of docs/results/features.md, check refinement, and run the checker's long tests
 check-mutants: $(MUTANTS_OF_RULES) $(MUTANTS_OF_CODE) ## check that the checker, the proof and the tests find the bugs that are planted for them
@@ -51,6 +53,9 @@ check-mutants: $(MUTANTS_OF_RULES) $(MUTANTS_OF_CODE) ## check that the checker,
 LONG_TESTS := $(PYTEST) -m long --failed-first
 OF_EDITS := tests/checker/raft/test_variants.py tests/checker/raft/test_unexamined_code.py
 on_python = PYTHON="$(1)" VENV=$(VENV)/$$(basename "$(1)")
+
+run-ci:
+	.ci/run
 
 run-quick-tests:
 	.ci/pythons | while read -r python; do $(MAKE) test $(call on_python,$$python) </dev/null || exit; done
