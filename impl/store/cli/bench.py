@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import batched
 
 import click
 import hiredis
@@ -198,7 +199,7 @@ async def _bench(access: ClusterAccess, load: Load, clients: int, spread: bool) 
 
 async def _require_unused(access: ClusterAccess, keys: list[bytes]) -> None:
     """Raise ``Refused`` if any of the keys exists, since the benchmark deletes them all."""
-    for part in _parts(keys, BATCH_KEYS):
+    for part in batched(keys, BATCH_KEYS, strict=False):
         if await ask_any(access, "EXISTS", *part):
             name = part[0].decode(errors="replace")
             raise Refused(f"keys like {name!r} already exist: delete them, or use another --prefix")
@@ -206,18 +207,15 @@ async def _require_unused(access: ClusterAccess, keys: list[bytes]) -> None:
 
 async def _prepare(access: ClusterAccess, keys: list[bytes], value: bytes) -> None:
     """Give values to the keys that will be read."""
-    for part in _parts(keys, max(1, min(BATCH_KEYS, BATCH_BYTES // (len(value) + 1)))):
+    at_once = max(1, min(BATCH_KEYS, BATCH_BYTES // (len(value) + 1)))
+    for part in batched(keys, at_once, strict=False):
         words = [word for key in part for word in (key, value)]
         await ask_any(access, "MSET", *words, changes=True)
 
 
 async def _remove(access: ClusterAccess, keys: list[bytes]) -> None:
-    for part in _parts(keys, BATCH_KEYS):
+    for part in batched(keys, BATCH_KEYS, strict=False):
         await ask_any(access, "DEL", *part, changes=True)
-
-
-def _parts(keys: list[bytes], size: int) -> list[list[bytes]]:
-    return [keys[start : start + size] for start in range(0, len(keys), size)]
 
 
 async def _reachable(access: ClusterAccess) -> Sequence[Address]:

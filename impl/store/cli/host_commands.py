@@ -8,6 +8,7 @@ import gc
 import logging
 import os
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from dataclasses import MISSING, Field, fields
 from pathlib import Path
@@ -66,9 +67,12 @@ FORMS = {
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add ``--config``, and one flag for each field of ``StoreSettings``."""
+    written: dict[str, str] = {}
+    for base in reversed(StoreSettings.__mro__):
+        written |= get_annotations(base, format=Format.STRING)
     for setting in reversed(fields(StoreSettings)):
         flag = FLAGS.option(setting.name)
-        kind = str(setting.type).partition(" ")[0]
+        kind = written[setting.name].partition(" ")[0]
         form = FORMS.get(kind, "TEXT")
         bare: dict[str, Any] = {"is_flag": False, "flag_value": "true"} if kind == "bool" else {}
         command = click.option(flag, help=_help(setting), metavar=form, **bare)(command)

@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from itertools import batched
 from pathlib import Path
 from typing import Any, NoReturn
 from urllib.parse import parse_qsl, unquote_to_bytes, urlsplit
@@ -161,8 +162,8 @@ class Copy:
     async def delete(self, keys: list[bytes]) -> None:
         """Delete keys of the cluster."""
         self.store.database = self.number
-        for start in range(0, len(keys), BATCH_KEYS):
-            (count,) = await self.store.ask([("DEL", *keys[start : start + BATCH_KEYS])])
+        for batch in batched(keys, BATCH_KEYS, strict=False):
+            (count,) = await self.store.ask([("DEL", *batch)])
             self.deleted += count
 
     async def _copy_batch(self, keys: list[bytes]) -> None:

@@ -74,7 +74,7 @@ class Batches:
             self._wait()
 
     def _fork_batch(self) -> None:
-        if len(self._running) == os.cpu_count():
+        if len(self._running) == os.process_cpu_count():
             self._wait()
         process = get_context("fork").Process(
             target=_check_batch, args=(self._checker, self._steps)

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, fields, replace
-from functools import partial
-from typing import Any
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from typing import Any, get_type_hints
 
 import z3
 from z3 import And, ForAll, If, Implies
@@ -63,6 +63,11 @@ def per_message(name: str, sort: Any) -> Field:
     return lambda kind, *message: by_kind[kind](*message)
 
 
+@cache
+def _kinds_in_view() -> dict[str, Any]:
+    return get_type_hints(View)
+
+
 @dataclass(frozen=True)
 class State:
     """The state of the cluster. By default it is arbitrary."""
@@ -100,9 +105,9 @@ class State:
     def view(self, n: Server) -> View:
         """Return the view of one server."""
         parts = {}
-        for field in fields(View):
-            function = getattr(self, field.name)
-            parts[field.name] = partial(function, n) if field.type == "Servers" else function(n)
+        for name, kind in _kinds_in_view().items():
+            function = getattr(self, name)
+            parts[name] = partial(function, n) if kind is Servers else function(n)
         return View(**parts)
 
     def arrives(self, kind: Kind, sender: Server, to: Server, term: Term, *, by: Time) -> Formula:

@@ -6,6 +6,7 @@ function as it is. So a wrong return type cannot change what is proved.
 
 from __future__ import annotations
 
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial, reduce, wraps
@@ -119,9 +120,14 @@ def merged_servers(rule: Rule) -> Rule:
     return merged_by(merge, rule)
 
 
+def written_result(function: Callable[..., Any]) -> str:
+    """Return the annotation of a function's result as its source spells it."""
+    return get_annotations(function, format=Format.STRING).get("return", "")
+
+
 def unless_idle(rule: Rule) -> Rule:
     """Wrap a rule so that all paths on which it does nothing merge into one decision."""
-    result = str(rule.__annotations__.get("return"))
+    result = written_result(rule)
 
     @wraps(rule)
     def called(*arguments: Any, **named: Any) -> Any:
