@@ -22,7 +22,7 @@ The files here are Raft as in §5. Each imports only those above it:
 The folders have the rest:
 
 * ``extensions``: membership changes, snapshots, reads, and what the dissertation adds
-* ``driver``: the rules for the code that calls ``step``: disks, clients and sessions
+* ``driver``: the rules for the code that calls ``step``: disks, clients, sessions and clocks
 * ``recovery``: lost disks, stale copies and restored clusters, which the paper does not consider
 * ``properties``: all that is checked beyond Figure 3
 """

@@ -149,7 +149,7 @@ MESSAGES = (
         wire.SnapshotPiece(reference=b"reference", offset=2, data=b"data"),
         wire.Health(sent_ms=1, problems=("full",), is_removed=True, answers_ms=2, age_ms=3),
         wire.TimeRequest(sent_us=1),
-        wire.TimeResponse(sent_us=1, cluster_ms=2, is_known=True, wall_ms=3),
+        wire.TimeResponse(sent_us=1, cluster_ms=2, is_known=True, wall_ms=3, last_entry=(4, 8)),
     ),
     Format([1], wire.receipt, lambda frame: wire.position_in(frame[wire.LENGTH.size :])),
     Format([[None, True, 1, 0.5, b"a", "b", Failure("ERR", "why")]], encode_result, decode_result),

@@ -1,77 +1,70 @@
 """The cluster clock: the time that a leader stamps on each log entry, and by which keys expire.
 
-**It runs by elapsed time.** Each node advances it by its monotonic clock, so no wall clock that
-jumps or is wrong changes how long a key lives. It approaches the median of the members' wall clocks
-by at most half a millisecond a second, as ``adjtime`` does.
+``spec.driver.clock`` has the rules by which the log's time never gains on real time. This module
+asks the peers, so that little time is lost either:
 
-**It is the median of the members' clocks.** A monotonic clock can run fast, or stand still while a
-virtual machine is suspended. So each node compares its time with the others' twice a second. It
-stamps no entry and expires no key until it has done so after an election, or after its wall clock
-stepped, which is the only sign of a suspension.
+* A new leader stamps nothing until it has the latest estimate of a quorum. It asks again if its
+  wall clock steps, which is the only sign that its machine was suspended.
+* A follower takes its leader's time twice a second, and answers reads only while that is recent.
+* If nobody knows the time, the leader takes the median of the wall clocks: the downtime counts.
+* A clock that runs faster than that median is set back. One that is behind catches up by half a
+  millisecond a second, as with ``adjtime``.
 
-**It restarts when all nodes were down.** If no node knows the time, the new leader takes the median
-of the wall clocks: the downtime counts, and one wrong clock of three decides nothing.
-
-**With a skew, it never jumps under a leader.** A state machine may record by how much the log's
-time is ahead of a quorum's wall clocks, or behind them. Times that clients give or read as Unix
-times then refer to the cluster clock minus this skew. A jump would end locks early, so the
-followers go back to a leader that has stood still, and a restart of all nodes adds only the
-downtime.
-
-**Without a skew, a single member follows its wall clock forward**: it has no second opinion.
+A state machine may record a *skew*: how far the log's time is ahead of the wall clocks. Unix times
+then stay right although the clock never jumps. Without a skew, a single member follows its wall
+clock forward.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from math import inf
+from collections.abc import Callable, Iterable
+from math import ceil, exp, inf
+from statistics import median_low
+from typing import Protocol
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.health_conditions import Problem
 from impl.consensus.transport.wire import NodeMessage, TimeRequest, TimeResponse
+from spec.driver import clock as rules
+from spec.driver.clock import Bounds, LastEntry
+from spec.log import last_index, last_term
 from spec.quorum import is_quorum, members
-from spec.state import Configuration, ServerId
+from spec.state import Server, ServerId
 
 MAX_SLEW = 0.0005
 """The rate at which the cluster clock approaches the wall clocks."""
-MAX_DRIFT = 0.01
-"""A monotonic clock whose rate differs by more is reported."""
+MAX_DRIFT, DRIFT_MS = 0.01, 5000
+"""A monotonic clock is reported if its rate differs by more, for about this time."""
 TOLERATED_MS = 1000
 """A clock that differs by more is wrong, and has not merely drifted."""
-AGREED_MS = 25
-"""Clocks that differ by less agree."""
 JUMP_MS = 100
-"""A longer step forward would end locks noticeably early."""
+"""After a longer step of a clock, the node asks for the time again."""
 LONGEST_SLEEP_MS = 31 * 86_400_000
 """A single member does not follow a longer step of its wall clock."""
-RETRY_S = 0.1
-"""An unanswered time request is repeated after this time."""
-ROUND_S = 0.5
-"""The interval between comparisons. Slow members are awaited for half of it."""
-VALID_S = 2.0
-"""How long the result of a comparison is trusted."""
-WAIT_FOR_ALL_S = 1.0
-"""How long a leader waits for all wall clocks before those of a quorum are enough."""
+ROUND_MS, RETRY_MS = 500, 100
+"""The interval between time requests, and that while the time is in doubt."""
+VALID_MS = 2000
+"""How long a response is trusted."""
+WAIT_FOR_ALL_MS = 1000
+"""How long a leader waits for a member that knows the time, or for all wall clocks."""
+
+
+class Raft(Protocol):
+    """What the clock reads of Raft's state."""
+
+    server: Server
+    leader_id: ServerId | None
+    leads: bool
 
 
 class ClusterClock:
-    """The cluster clock as one node knows it.
-
-    A clock is stored as its *offset*: its reading in milliseconds when this node's monotonic clock
-    was 0.
-    """
+    """The cluster clock as one node knows it."""
 
     def __init__(
-        self, clock: LoopClock, me: ServerId, send: Callable[[ServerId, NodeMessage], bool]
+        self, clock: LoopClock, raft: Raft, send: Callable[[ServerId, NodeMessage], bool]
     ) -> None:
-        self._clock = clock
-        self.me = me
-        self._send = send
-        self._configuration = Configuration(old=frozenset())
-        self._leader: ServerId | None = None
-        self._offset = -1000 * clock.now()
-        self.is_known = False
-        """Whether the time was learned from another node, or restarted from the wall clocks."""
+        self._clock, self._raft, self._send = clock, raft, send
+        self._estimate = rules.unknown(now := self._now())
         self.has_skew = False
         """Whether the state machine records a skew."""
         self.skew_ms: Callable[[], int] = lambda: 0
@@ -80,18 +73,20 @@ class ClusterClock:
         """Returns whether the state machine has applied all entries that may change the skew."""
         self.is_ahead = False
         """Whether the skew was too small at the last tick."""
-        self._log_ms = 0
-        self._drift_ms = 0.0
-        """A moving average of how far each comparison sets the clock back."""
-        self._slewed_at = clock.now()
-        self._last_wall_offset = self._wall_offset()
-        self._give_up_at: float | None = None
-        self._walls: dict[ServerId, float] = {}
-        """The wall clock of each peer that has responded."""
-        self._checked_at = self._began_at = self._retry_at = -inf
-        self._samples: dict[ServerId, tuple[float, float] | None] | None = None
-        """During a comparison: the bounds on each responder's offset, if it knows the time."""
-        self._unreachable: set[ServerId] = set()
+        self._doubted_at = self._adjusted_at = now
+        self._checked_at = self._asked_at = -inf
+        self._responders: set[ServerId] = set()
+        """The peers that have responded since the last doubt, other than with an outdated time."""
+        self._own_wall = self._read_wall()
+        self._walls: dict[ServerId, tuple[float, Bounds]] = {}
+        """When each peer last reported its wall clock, and the offset of that."""
+        self._reference = self._own_wall[0]
+        """The offset of most wall clocks. It falls if the monotonic clock runs fast."""
+        self._gained_ms = 0.0
+        """How much the monotonic clock has lately gained on the wall clocks."""
+
+    def _now(self) -> float:
+        return 1000 * self._clock.now()
 
     def now_ms(self) -> int:
         """Return the cluster time, in milliseconds since 1970."""
@@ -99,201 +94,209 @@ class ClusterClock:
 
     def exact_ms(self) -> float:
         """Return the cluster time with its fraction."""
-        return 1000 * self._clock.now() + self._offset
-
-    def not_before(self, time_ms: int) -> None:
-        """Advance the clock to the timestamp of an applied entry, if that is far ahead.
-
-        Keys would stop expiring while the clock is behind the log. A small difference is ignored,
-        or a leader whose clock runs fast would drag all others along.
-        """
-        self._log_ms = max(self._log_ms, time_ms)
-        lead_ms = self._log_ms - self.exact_ms()
-        if lead_ms > (TOLERATED_MS if self.is_known else 0):
-            self._offset += lead_ms
-
-    # --- Wall clocks --------------------------------------------------------------------------
-
-    def _wall_offset(self) -> float:
-        return self._clock.wall_ms() - 1000 * self._clock.now()
-
-    def _median_wall_offset(self) -> float:
-        """Return the lower median of the members' wall clocks, as an offset from monotonic time.
-
-        It is the lower one because a key that lives too long is the smaller harm.
-        """
-        walls = sorted([self._wall_offset(), *self._walls.values()])
-        return walls[(len(walls) - 1) // 2]
-
-    def median_wall_ms(self, configuration: Configuration) -> int:
-        """Return the median of the members' wall clocks, in milliseconds.
-
-        If no quorum has reported its clock, the result is at least the cluster time.
-        """
-        walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
-        knows_most = is_quorum(configuration, {self.me, *self._walls})
-        return walls_ms if knows_most else max(walls_ms, self.now_ms() - self.skew_ms())
+        return 1000 * self._clock.now() + self._estimate.offset
 
     @property
-    def _unix_offset(self) -> float:
-        return self._offset - self.skew_ms()
+    def is_known(self) -> bool:
+        """Whether the time was learned from another node, or restarted from the wall clocks."""
+        return self._estimate.is_known
 
-    def skew_error_ms(self) -> int:
-        """Return the least change of the skew that a quorum of wall clocks calls for, or 0."""
-        if not self.is_known:
-            return 0
-        walls, own = {**self._walls, self.me: self._wall_offset()}, self._unix_offset
-        errors = {i: round(own - wall) for i, wall in walls.items()}
-        for sign in (1, -1):
-            voters = {i for i, error in errors.items() if sign * error > TOLERATED_MS}
-            if voters and is_quorum(self._configuration, voters):
-                return min((errors[i] for i in voters), key=abs)
-        return 0
+    # --- The log ------------------------------------------------------------------------------
 
-    def can_stamp(self, configuration: Configuration) -> bool:
-        """Return whether the cluster time is reliable enough for a leader to timestamp entries.
+    def on_entry(self, stamp_ms: int) -> None:
+        """Take note of the last stamp among the entries that were just added to the log."""
+        rule = rules.on_own_entry if self._raft.leads else rules.on_entry
+        before, self._estimate = self._estimate, rule(self._estimate, stamp_ms, self._now())
+        if before.offset - self._estimate.offset > JUMP_MS:  # a read might show an expired key
+            self.doubt()
 
-        If no member knows it, as after a restart of all, start it from the median wall clock.
-        """
-        self._configuration = configuration
-        if (is_checked := self.is_checked()) or self.is_known:
-            return is_checked
-        now = self._clock.now()
-        if self._give_up_at is None:
-            self._give_up_at = now + WAIT_FOR_ALL_S
-        if not self.is_skew_current():
-            return False
-        responded = {self.me, *self._walls}
-        has_waited = now >= self._give_up_at or responded.issuperset(members(configuration))
-        nobody_knows = not any((self._samples or {}).values())
-        if has_waited and nobody_knows and is_quorum(configuration, responded):
-            self._offset = max(self._offset, self._median_wall_offset() + self.skew_ms())
-            self.is_known, self._checked_at = True, now
-        return self.is_known
+    def on_snapshot(self) -> None:
+        """Forget the time, since the log has entries whose stamps this node has never seen."""
+        self._estimate = rules.unknown(self._now())
+        self.doubt()
 
-    # --- Comparing with the other members -----------------------------------------------------
+    def not_before(self, log_ms: int) -> None:
+        """Advance the clock to a time that the log has reached."""
+        self._estimate = rules.not_before(self._estimate, log_ms, self._now())
+
+    @property
+    def _last_entry(self) -> LastEntry:
+        return last_term(self._raft.server.log), last_index(self._raft.server.log)
+
+    # --- Asking the other members -------------------------------------------------------------
+
+    def doubt(self) -> None:
+        """Stamp no entry and expire no key until the peers were asked again."""
+        self._doubted_at, self._checked_at, self._asked_at = self._now(), -inf, -inf
+        self._responders.clear()
 
     def is_checked(self) -> bool:
-        """Return whether a quorum recently confirmed this node's cluster time; if not, ask it."""
-        wall = self._wall_offset()
-        step_ms, self._last_wall_offset = wall - self._last_wall_offset, wall
-        if abs(step_ms) > AGREED_MS:
-            slept_ms = min(step_ms, wall - self._offset)
-            is_alone = self.is_known and members(self._configuration) == (self.me,)
-            if is_alone and not self.has_skew and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
-                self._offset += slept_ms
-            self.discard_comparisons()
-        oldest = self._clock.now() - VALID_S
-        if self._checked_at < oldest:
-            self._compare(RETRY_S)
-        return self._checked_at >= oldest
+        """Return whether this node may stamp entries and expire keys; if not, ask the peers."""
+        before, self._own_wall = self._own_wall, self._read_wall()
+        if abs(step_ms := self._own_wall[0] - before[0]) > JUMP_MS:
+            self._on_wall_step(step_ms)
+        if self._raft.leads and self._checked_at == -inf:
+            self._settle()
+        valid_ms = inf if self._raft.leads else VALID_MS
+        if self._now() - self._checked_at < valid_ms:
+            return True
+        self._ask_all(RETRY_MS)
+        return False
 
-    def discard_comparisons(self) -> None:
-        """Forget all clock comparisons with peers: this host may have been suspended since."""
-        self._checked_at = self._began_at = -inf
-        self._samples = None
+    def _on_wall_step(self, step_ms: float) -> None:
+        slept_ms = min(step_ms, self._own_wall[0] - self._estimate.offset)
+        server = self._raft.server
+        is_alone = self.is_known and members(server.configuration) == (server.server_id,)
+        if is_alone and not self.has_skew and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
+            offset = self._estimate.offset + slept_ms
+            self._estimate = rules.from_wall_clocks(self._estimate, offset)
+        self.doubt()
 
-    def tick(self, configuration: Configuration, leader: ServerId | None = None) -> None:
-        """Compare clocks with peers if due, and slew the cluster time towards wall time.
-
-        Call it often.
-        """
-        self._configuration, self._leader = configuration, leader
-        self._walls = {i: self._walls[i] for i in members(configuration) if i in self._walls}
-        now = self._clock.now()
+    def _settle(self) -> None:
+        """End a leader's doubt once a quorum has responded."""
+        if not self._is_quorum(self._responders):
+            return
+        has_waited = self._now() >= self._doubted_at + WAIT_FOR_ALL_MS
+        has_walls = (has_waited or self._is_all(self._responders)) and self._knows_most_walls
+        if not self.is_known and has_walls and self.is_skew_current():
+            offset = self._median_wall + self.skew_ms()
+            self._estimate = rules.from_wall_clocks(self._estimate, offset)
         if self.is_known:
-            max_step_ms = 1000 * MAX_SLEW * (now - self._slewed_at)
-            self._offset += max(
-                -max_step_ms, min(max_step_ms, self._median_wall_offset() - self._unix_offset)
-            )
-        self._slewed_at = now
+            self._checked_at = self._now()
+
+    def _is_quorum(self, peers: set[ServerId]) -> bool:
+        server = self._raft.server
+        return is_quorum(server.configuration, {server.server_id, *peers})
+
+    def _is_all(self, peers: set[ServerId]) -> bool:
+        server = self._raft.server
+        return {server.server_id, *peers}.issuperset(members(server.configuration))
+
+    def tick(self) -> None:
+        """Ask the peers if that is due, and follow the wall clocks. Call it often."""
         if self.is_checked():
-            self._compare(ROUND_S)
+            self._ask_all(ROUND_MS)
+        self._follow_walls()
         self.is_ahead = self.skew_error_ms() > 0
 
-    def _compare(self, interval_s: float) -> None:
-        """Ask the members for their time: in a new round if one is due, or in the current one."""
-        now = self._clock.now()
-        if self._samples is None:
-            if now < self._began_at + interval_s:
-                return
-            self._samples, self._began_at, self._retry_at = {}, now, now
-        if now >= self._retry_at:
-            self._retry_at, self._unreachable = now + RETRY_S, set()
-            responded = {self.me, *self._samples}
-            missing = [i for i in members(self._configuration) if i not in responded]
-            self._unreachable = {i for i in missing if not self.ask(i)}
-        self._conclude()
+    def _ask_all(self, interval_ms: float) -> None:
+        if (now := self._now()) >= self._asked_at + interval_ms:
+            self._asked_at, server = now, self._raft.server
+            for peer in members(server.configuration):
+                if peer != server.server_id:
+                    self.ask(peer)
 
-    def _conclude(self) -> None:
-        """Move this node's cluster time to the members' median, once enough have responded."""
-        if self._samples is None:
-            return
-        now, own, configuration = self._clock.now(), self._offset, self._configuration
-        bounds = {i: sample for i, sample in self._samples.items() if sample is not None}
-        if self.is_known:
-            bounds[self.me] = own, own
-            agreeing = {i for i, (a, b) in bounds.items() if a - AGREED_MS <= own <= b + AGREED_MS}
-            if is_quorum(configuration, agreeing):  # the missing ones cannot move the median
-                self._checked_at = now
-        responded = {self.me, *self._samples}
-        is_complete = (responded | self._unreachable).issuperset(members(configuration))
-        is_enough = is_quorum(configuration, responded) or self._leader in self._samples
-        if is_enough and (is_complete or now >= self._began_at + ROUND_S / 2):
-            self._samples = None
-            if bounds:
-                low, high = self._agreed(bounds)
-                self._offset = max(low, min(own, high)) if self.is_known else low
-                step_ms = max(-AGREED_MS, min(AGREED_MS, own - self._offset)) * self.is_known
-                self._drift_ms += (step_ms - self._drift_ms) / 10
-                self.is_known, self._checked_at = True, now
-                self.not_before(self._log_ms)
-
-    def _agreed(self, bounds: dict[ServerId, tuple[float, float]]) -> tuple[float, float]:
-        """Return bounds on the offset that all members take, given the bounds on each one's."""
-        low, high = _median([*bounds.values()])
-        is_new_leader = self._leader == self.me and self._checked_at == -inf
-        if not self.has_skew or is_new_leader or self._leader not in bounds:
-            return low, high
-        # A leader that has stood still may have granted locks since, which a jump would end.
-        leading = bounds[self._leader]
-        return leading if low - leading[1] > JUMP_MS else (low, high)
-
-    def ask(self, peer: ServerId) -> bool:
-        """Send a time request; return ``False`` if the peer is certainly unreachable."""
-        return self._send(peer, TimeRequest(sent_us=int(1e6 * self._clock.now())))
-
-    def connected(self, peer: ServerId) -> None:
-        """Forget a peer that has reconnected: it may have another clock."""
-        self._walls.pop(peer, None)
+    def ask(self, peer: ServerId) -> None:
+        """Send a time request."""
+        self._send(peer, TimeRequest(sent_us=ceil(1000 * self._now())))
 
     def answer(self, to: ServerId, request: TimeRequest) -> None:
         """Respond to a time request."""
+        if self._raft.leads and not self.is_checked():
+            return  # it might set back the followers from which it is about to learn the time
         response = TimeResponse(
             sent_us=request.sent_us,
             cluster_ms=max(0, self.now_ms()),
             is_known=self.is_known,
             wall_ms=max(0, self._clock.wall_ms()),
+            last_entry=self._last_entry,
         )
         self._send(to, response)
 
     def on_answer(self, source: ServerId, answer: TimeResponse) -> None:
         """Handle the response to a time request."""
-        asked_ms, now_ms = answer.sent_us / 1000, 1000 * self._clock.now()
-        if self._samples is None or not 1000 * self._began_at - 0.01 <= asked_ms <= now_ms + 0.01:
-            return  # it belongs to an earlier comparison or process
-        self._samples[source] = None
-        self._walls[source] = answer.wall_ms - (asked_ms + now_ms) / 2
-        if answer.is_known:  # it read its clock between the request and now, to a millisecond
-            self._samples[source] = answer.cluster_ms - 1 - now_ms, answer.cluster_ms + 1 - asked_ms
-        self._conclude()
+        asked, now = answer.sent_us / 1000, self._now()
+        if not self._doubted_at <= asked <= now + 0.01:
+            return  # it may be from before a suspension, or for an earlier process
+        self._walls[source] = now, _bounds(answer.wall_ms, asked, now)
+        is_leader = source == self._raft.leader_id
+        last = answer.last_entry
+        if answer.is_known and last and not rules.covers(last, self._last_entry):
+            return  # one of the two has to catch up first
+        self._responders.add(source)
+        # Release 0.12 names no entry, so it is trusted only where there is no choice.
+        is_trusted = last is not None or is_leader or not self.is_known
+        if not (answer.is_known and is_trusted):
+            return
+        theirs = _bounds(answer.cluster_ms, asked, now)
+        if is_leader:
+            self._estimate, self._checked_at = rules.on_leader(self._estimate, theirs, now), now
+        elif self._raft.leads and self._checked_at == -inf:
+            # This would be safe at any time, but the cluster would follow its fastest clock.
+            self._estimate = rules.on_peer(self._estimate, theirs, now)
+
+    # --- Wall clocks --------------------------------------------------------------------------
+
+    def _read_wall(self) -> Bounds:
+        before = self._now()
+        return _bounds(self._clock.wall_ms(), before, self._now())
+
+    def _recent_walls(self) -> dict[ServerId, Bounds]:
+        server, oldest = self._raft.server, self._now() - VALID_MS
+        voters = members(server.configuration)
+        walls = {i: wall for i, (at, wall) in self._walls.items() if at > oldest and i in voters}
+        return walls | {server.server_id: self._read_wall()}
+
+    @property
+    def _knows_most_walls(self) -> bool:
+        return self._is_quorum({*self._recent_walls()})
+
+    @property
+    def _median_wall(self) -> float:
+        return _median(self._recent_walls().values())[0]
+
+    def _follow_walls(self) -> None:
+        """Give back what the monotonic clock has gained on the wall clocks, and approach them."""
+        now, walls = self._now(), self._recent_walls()
+        elapsed_ms, self._adjusted_at = now - self._adjusted_at, now
+        error_ms = _nearest(self._unix_offset, _median(walls.values())) - self._unix_offset
+        if len(walls) == 2:  # its own wall clock runs as fast, and would win the tie
+            del walls[self._raft.server.server_id]
+        # The reference moves only as far as it must, so a delayed response corrects nothing.
+        gain_ms = self._reference - _nearest(self._reference, _median(walls.values()))
+        self._reference -= gain_ms
+        self._gained_ms *= exp(-elapsed_ms / DRIFT_MS)
+        self._gained_ms += _limited(gain_ms, MAX_DRIFT * DRIFT_MS / 2)  # one step is no drift
+        if self.is_known:
+            back_ms = gain_ms if 0 < gain_ms <= TOLERATED_MS else 0
+            slew_ms = _limited(error_ms, MAX_SLEW * elapsed_ms)
+            self._estimate = rules.adjusted(self._estimate, slew_ms - back_ms)
+
+    def median_wall_ms(self) -> int:
+        """Return the median of the members' wall clocks, in milliseconds.
+
+        If no quorum has reported its clock, the result is at least the cluster time.
+        """
+        walls_ms = int(self._now() + self._median_wall)
+        return walls_ms if self._knows_most_walls else max(walls_ms, self.now_ms() - self.skew_ms())
+
+    @property
+    def _unix_offset(self) -> float:
+        return self._estimate.offset - self.skew_ms()
+
+    def skew_error_ms(self) -> int:
+        """Return the least change of the skew that a quorum of wall clocks calls for, or 0."""
+        if not self.is_known:
+            return 0
+        own = self._unix_offset
+        errors = {i: round(own - sum(wall) / 2) for i, wall in self._recent_walls().items()}
+        for sign in (1, -1):
+            voters = {i for i, error in errors.items() if sign * error > TOLERATED_MS}
+            if voters and is_quorum(self._raft.server.configuration, voters):
+                return min((errors[i] for i in voters), key=abs)
+        return 0
 
     # --- Reporting ----------------------------------------------------------------------------
 
     @property
+    def runs_slow(self) -> bool:
+        """Whether the monotonic clock is slower than most wall clocks."""
+        return self._gained_ms < -MAX_DRIFT * DRIFT_MS
+
+    @property
     def ahead_ms(self) -> int | None:
-        """How far this node's wall clock is ahead; ``None`` while the cluster time is unknown."""
-        return round(self._wall_offset() - self._unix_offset) if self.is_known else None
+        """How far this node's wall clock is ahead; ``None`` while the time is in doubt."""
+        return round(self._own_wall[0] - self._unix_offset) if self._checked_at > -inf else None
 
     @property
     def problem(self) -> Problem | None:
@@ -301,7 +304,7 @@ class ClusterClock:
         own = self.ahead_ms
         if own is None:
             return None
-        majority = self._median_wall_offset() - self._unix_offset
+        majority = self._median_wall - self._unix_offset
         if abs(majority) > TOLERATED_MS:
             if self.has_skew:
                 remedy = "the leader corrects that within seconds"
@@ -318,25 +321,31 @@ class ClusterClock:
                 f"this node's clock is {_describe_offset(own)} the cluster's: check its time "
                 "service (NTP)"
             )
-        elif abs(self._drift_ms) > MAX_DRIFT * 1000 * ROUND_S:
-            rate = "fast" if self._drift_ms > 0 else "slow"
+        elif abs(self._gained_ms) > MAX_DRIFT * DRIFT_MS:
+            rate = "slow" if self.runs_slow else "fast"
             text = f"this node's monotonic clock runs {rate}: check its time service (NTP)"
         else:
             return None
         return Problem(kind="clock", text=text)
 
 
-def _median(bounds: list[tuple[float, float]]) -> tuple[float, float]:
-    """Return a lower and an upper bound on the median of clocks, given such bounds on each.
+def _bounds(reading_ms: int, asked: float, answered: float) -> Bounds:
+    """Return the offset of a clock that was read between two moments, and rounded down."""
+    return reading_ms - answered, reading_ms + 1 - asked
 
-    An even number of clocks has two middle ones. A small gap between them is drift, and the earlier
-    is chosen, so that no lock expires early. A large gap means that the earlier one has stood
-    still, so the later is chosen.
-    """
-    lows, highs = (sorted(each) for each in zip(*bounds, strict=True))
-    earlier, later = (len(bounds) - 1) // 2, len(bounds) // 2
-    middle = later if lows[later] - highs[earlier] > TOLERATED_MS else earlier
-    return lows[middle], highs[middle]
+
+def _median(clocks: Iterable[Bounds]) -> Bounds:
+    """Return the lower median, since a late expiry is the smaller harm."""
+    lows, highs = zip(*clocks, strict=True)
+    return median_low(lows), median_low(highs)
+
+
+def _nearest(value: float, bounds: Bounds) -> float:
+    return max(bounds[0], min(value, bounds[1]))
+
+
+def _limited(value: float, limit: float) -> float:
+    return _nearest(value, (-limit, limit))
 
 
 def _describe_offset(ms: float) -> str:

@@ -129,7 +129,7 @@ class StoreServer:
             cluster=settings.cluster,
             member=settings.member,
             count_keys=lambda: self.machine.key_count,
-            now_ms=lambda: self.node.time.median_wall_ms(self.node.server.configuration),
+            now_ms=self.node.time.median_wall_ms,
             piece_bytes=limits.backup_piece_bytes,
         )
         self.administration = Administration(

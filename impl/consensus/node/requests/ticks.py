@@ -27,7 +27,7 @@ class Ticks:
         """
         if (
             self.core.leads
-            and self.time.can_stamp(self.core.server.configuration)
+            and self.time.is_checked()
             and all(write.is_prepared for write in self.writes.queue)
         ):
             due = self.machine.next_due()
