@@ -98,7 +98,7 @@ _DIGEST = 16
 _PAGE = 4096
 _PIECE = 1 << 16  # SQLite writes less than 128 KiB at once
 _SLOT = 512  # a sector: a torn sector hits one slot only
-_NOT_WRITTEN = apsw.SQLITE_IOERR_WRITE, apsw.SQLITE_IOERR_FSYNC, apsw.SQLITE_IOERR_DIR_FSYNC
+_WRONG_CONTENTS = apsw.CorruptError, apsw.NotADBError, apsw.SQLError  # the last: no such table
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder().decode
 
@@ -427,22 +427,22 @@ def _was_emptied(wal: Path) -> bool:
         raise
 
 
-class ReadFailed(StorageDamaged):
-    """SQLite could not read the journal. That may be a bad sector, or an error that passes."""
-
-
 @contextmanager
 def _sqlite_errors(path: Path, *, is_new: bool = False) -> Iterator[None]:
-    """Convert SQLite errors: a missing file or a failed read means corruption, others do not."""
+    """Convert SQLite's errors. Only wrong contents or a missing file are reported as corruption.
+
+    The remedy for that is an empty directory, so any other error must not look like it.
+    """
     try:
         yield
     except apsw.FullError as error:
         raise DiskFull(f"{path}: {error}") from error
+    except apsw.BusyError as error:
+        raise StorageError(f"{path} is open in another program: end that one") from error
     except apsw.Error as error:
-        is_write_error = getattr(error, "extendedresult", 0) in _NOT_WRITTEN
-        is_barred = isinstance(error, apsw.CantOpenError) and exists(path)  # as by ulimit -n
-        corruption = ReadFailed if isinstance(error, apsw.IOError) else StorageDamaged
-        kind = StorageError if is_new or is_write_error or is_barred else corruption
+        is_missing = isinstance(error, apsw.CantOpenError) and not exists(path)
+        is_corrupt = (is_missing or isinstance(error, _WRONG_CONTENTS)) and not is_new
+        kind = StorageDamaged if is_corrupt else StorageError
         raise kind(f"{path} (with its -wal): {error}") from error
 
 

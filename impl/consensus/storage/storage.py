@@ -39,7 +39,6 @@ from impl.consensus.storage.journal import (
     Journal,
     Owner,
     PersistentState,
-    ReadFailed,
     require_identity,
     requires_identity,
 )
@@ -214,7 +213,7 @@ class SqliteStorage:
             self.gone = missing[0] if missing else None
         except StorageError as error:
             was_gone, self.gone = self.gone, self._marks.parent
-            if isinstance(error, ReadFailed) or not isinstance(error, StorageDamaged):
+            if not isinstance(error, StorageDamaged):
                 self._journal.last_stamps = {}  # examine it again next time: the disk may recover
                 raise
             if was_gone is None:

@@ -6,16 +6,19 @@ import asyncio
 import errno
 import os
 import resource
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from unittest.mock import patch
 
+import apsw
 import pytest
 
 from checked_raft import Replicated, command
 from impl.consensus.storage.files import StorageDamaged, StorageError
+from impl.consensus.storage.storage import open_storage
 from impl.testing.simulator.background import until
+from spec.state import Configuration
 from tests.support.processes import free_port
 
 
@@ -116,3 +119,26 @@ def test_a_lack_of_descriptors_is_no_corruption(tmp_path) -> None:
         assert not any(isinstance(error, StorageDamaged) for error in errors)
 
     asyncio.run(run())
+
+
+def open_and_close(directory) -> None:
+    members = Configuration(old=frozenset({1}))
+    open_storage(directory, cluster_id="raft", server_id=1, configuration=members).close()
+
+
+def test_a_journal_that_another_program_has_open_is_not_corrupt(tmp_path) -> None:
+    open_and_close(tmp_path)
+    with closing(apsw.Connection(str(tmp_path / "store" / "journal.db"))) as reader:
+        reader.execute("BEGIN; SELECT count(*) FROM journal").fetchall()
+        with pytest.raises(StorageError, match="open in another program") as raised:
+            open_and_close(tmp_path)
+    assert not isinstance(raised.value, StorageDamaged)
+
+
+@pytest.mark.parametrize("kind", apsw.Error.__subclasses__(), ids=lambda kind: kind.__name__)
+def test_only_wrong_contents_of_a_journal_count_as_corruption(tmp_path, kind) -> None:
+    open_and_close(tmp_path)
+    with patch("apsw.Connection", side_effect=kind("why")), pytest.raises(StorageError) as raised:
+        open_and_close(tmp_path)
+    is_about_contents = kind in (apsw.CorruptError, apsw.NotADBError, apsw.SQLError)
+    assert isinstance(raised.value, StorageDamaged) == is_about_contents
