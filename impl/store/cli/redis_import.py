@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import ssl
 import sys
 import time
 from collections import Counter
@@ -33,6 +32,7 @@ from impl.store.cli.common import (
     Refused,
     Row,
     connection_options,
+    context_trusting,
     output_options,
     show,
     tls_context,
@@ -435,7 +435,7 @@ def _read_url(text: str) -> tuple[ClusterAccess, int | None]:
     return ClusterAccess(
         is_redis=True,
         endpoints=(address,),
-        tls=ssl.create_default_context() if url.scheme == "rediss" else None,
+        tls=context_trusting(None) if url.scheme == "rediss" else None,
         user=unquote_to_bytes(url.username) if url.username else None,
         password=unquote_to_bytes(url.password) if url.password else None,
         tls_option="rediss://",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -193,3 +194,24 @@ def test_nothing_is_deleted_if_the_source_loses_keys_during_the_import(
 def test_malformed_url_is_rejected_without_echoing_its_password(source: str) -> None:
     done = CliRunner().invoke(import_command, [source])
     assert (done.exit_code, "secret" in done.output) == (2, False)
+
+
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="OpenSSL is not installed")
+def test_a_ca_that_the_machine_trusts_need_not_follow_the_strict_rules(tmp_path, monkeypatch):
+    """Such a CA lacks the extension for key usage, as does one of plain ``openssl req -x509``."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    issued = "-CA ca.crt -CAkey ca.key -addext subjectAltName=IP:127.0.0.1"
+    for name, more in ("ca", ""), ("source", f"{issued} -addext basicConstraints=CA:FALSE"):
+        words = f"{new} -subj /CN={name} -keyout {name}.key -out {name}.crt {more}".split()
+        subprocess.run(words, cwd=tmp_path, check=True, capture_output=True)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.crt"))
+    with ExitStack() as running:
+        clusters = {}
+        tls = {"cert": str(tmp_path / "source.crt"), "key": str(tmp_path / "source.key")}
+        for name, settings in ("source", tls), ("target", {}):
+            (tmp_path / name).mkdir()
+            clusters[name] = cluster = Nodes(tmp_path / name, 1, **settings)
+            running.callback(cluster.stop)
+            cluster.start()
+        done = clusters["target"].run("import", f"rediss://{clusters['source'][1].address}/0")
+    assert done.returncode == 0, done.stderr
