@@ -382,6 +382,7 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("cluster|info", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
     ("cluster|nodes", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
     ("cluster|slots", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
+    ("readonly", _refuse(_NO_SLOTS), "Refused: every node takes all commands"),
     ("acl|whoami", _immediate(lambda *_: b"default"), "The only user"),
     "pubsub,noscript,loading,stale,no_multi - -",
     ("subscribe channel...", lambda s, w: s.subscribe(w), "Subscribe to leader changes"),
