@@ -1,4 +1,4 @@
-"""After a TRYAGAIN, no command that a connection has already sent takes effect."""
+"""After a refusal, no command that a connection has already sent takes effect."""
 
 from __future__ import annotations
 
@@ -21,9 +21,8 @@ REST = [INCR, ("MULTI",), INCR, ("EXEC",), SCRIPT, ("RAFT", "COMPACT"), INCR]
 async def check_rest_is_refused(node, first):
     with closing(await Connection.open(f"127.0.0.1:{node.clients}")) as connection:
         replies = await connection.ask_all([first, *REST])
-        assert [str(reply)[:8] for reply in replies if reply not in (b"OK", b"QUEUED")] == 6 * [
-            "TRYAGAIN"
-        ]
+        words = [str(reply).split()[0] for reply in replies if reply not in (b"OK", b"QUEUED")]
+        assert words in (6 * ["NOLEADER"], 6 * ["NOTDONE"])
     assert await node.ask(*INCR) == 1
 
 
@@ -98,26 +97,31 @@ def test_commands_that_still_wait_in_the_socket(nodes):
         time.sleep(0.05)
         line.sendall(100 * encode(INCR))
         receive(len(first) + 100)
-        assert {str(reply) for reply in replies} == {"TRYAGAIN later"}
-        assert line.recv(1) == b""
+        assert {str(reply) for reply in replies} == {"NOTDONE later"}
 
 
-@pytest.mark.parametrize(("sent", "count"), [(1, b"1"), (50, None)])
-def test_what_arrives_after_the_refusal_of_a_pipeline_is_not_executed(run_scenario, sent, count):
-    """But a client that sends one command at a time keeps its connection."""
-
+@pytest.mark.parametrize(
+    ("commands", "word"),
+    [
+        ([INCR], b"-TRYAGAIN NOLEADER"),
+        ([("MULTI",), INCR, INCR, ("EXEC",)], b"-TRYAGAIN NOLEADER"),
+        (2 * [("SESSION", "CALL", 1, 1, 1, *INCR)], b"-TRYAGAIN NOLEADER"),
+        (2 * [INCR], b"-NOLEADER"),
+    ],
+)
+def test_only_a_single_request_gets_tryagain_and_the_connection_stays(run_scenario, commands, word):
     async def scenario(operator, *_):
         node, *others = operator.by_role()
         for other in others:
             other.kill()
         reader, writer = await asyncio.open_connection("127.0.0.1", node.clients)
         await asyncio.sleep(1)
-        writer.write(sent * encode(INCR))
-        assert (await reader.readline()).startswith(b"-TRYAGAIN")
+        writer.write(b"".join(map(encode, commands)))
+        replies = [await reader.readline() for _ in commands]
+        assert all(reply.startswith((word, b"+")) for reply in replies)
+        assert replies[-1].startswith(word)
         await operator.start()
-        await asyncio.sleep(1)
-        writer.write(sent * encode(INCR))
-        await asyncio.sleep(1)
-        assert await node.ask("GET", "n") == count
+        writer.write(encode(INCR))
+        assert await reader.readline() == b":1\r\n"
 
     run_scenario(scenario)
