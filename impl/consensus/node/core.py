@@ -7,7 +7,8 @@ from collections.abc import Callable
 from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.transport.wire import Impossible
 from spec._util.fast_replace import replace
-from spec.events import Effect, Effects, Event, Restart
+from spec.driver.learners import unaddressed_request
+from spec.events import Effect, Effects, Event, ReadRequest, Restart, Send
 from spec.raft import Options, step
 from spec.recovery.fencing import Fence
 from spec.recovery.identity import member_of
@@ -43,6 +44,15 @@ class RaftCore:
     def handle(self, event: Event) -> Effects:
         """Pass an event to Raft and execute its effects, unless the node is stopped or fenced."""
         return self._step(event) if self.stopped is None and self.fence is None else ()
+
+    def ask_for_read_index(self, event: ReadRequest) -> None:
+        """Start a read. A learner that knows no peers asks the leader that it has heard."""
+        if self.stopped is not None or self.fence is not None:
+            return
+        effects = self._step(event)
+        request = unaddressed_request(self.server, event, effects)
+        if request is not None and self.leader_id is not None:
+            self._execute(Send(to=self.leader_id, message=request))
 
     def restart(self, server: Server) -> None:
         """Start from the stored ``server``, even when fenced: this restores the state machine."""
