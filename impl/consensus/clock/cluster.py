@@ -39,8 +39,8 @@ TOLERATED_MS = 1000
 """A clock that differs by more is wrong, and has not merely drifted."""
 JUMP_MS = 100
 """After a longer step of a clock, the node asks for the time again."""
-LONGEST_SLEEP_MS = 31 * 86_400_000
-"""A single member does not follow a longer step of its wall clock."""
+LONGEST_STEP_MS = 31 * 86_400_000
+"""A time that cannot go back follows no longer step of the wall clocks, which may be a mistake."""
 ROUND_MS, RETRY_MS = 500, 100
 """The interval between time requests, and that while the time is in doubt."""
 VALID_MS = 2000
@@ -69,6 +69,8 @@ class ClusterClock:
         """Whether the state machine records a skew."""
         self.skew_ms: Callable[[], int] = lambda: 0
         """Returns how far the state machine expects this clock to be ahead of the wall clocks."""
+        self.can_correct: Callable[[int], bool] = lambda error_ms: False
+        """Returns whether the state machine can change its skew by so much."""
         self.is_skew_current: Callable[[], bool] = lambda: True
         """Returns whether the state machine has applied all entries that may change the skew."""
         self.is_ahead = False
@@ -147,7 +149,7 @@ class ClusterClock:
         slept_ms = min(step_ms, self._own_wall[0] - self._estimate.offset)
         server = self._raft.server
         is_alone = self.is_known and members(server.configuration) == (server.server_id,)
-        if is_alone and not self.has_skew and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
+        if is_alone and not self.has_skew and TOLERATED_MS < slept_ms < LONGEST_STEP_MS:
             offset = self._estimate.offset + slept_ms
             self._estimate = rules.from_wall_clocks(self._estimate, offset)
         self.doubt()
@@ -182,8 +184,9 @@ class ClusterClock:
     def _ask_all(self, interval_ms: float) -> None:
         if (now := self._now()) >= self._asked_at + interval_ms:
             self._asked_at, server = now, self._raft.server
-            for peer in members(server.configuration):
-                if peer != server.server_id:
+            # A learner may know no other member than its leader.
+            for peer in members(server.configuration) or [self._raft.leader_id]:
+                if peer is not None and peer != server.server_id:
                     self.ask(peer)
 
     def ask(self, peer: ServerId) -> None:
@@ -306,7 +309,7 @@ class ClusterClock:
             return None
         majority = self._median_wall - self._unix_offset
         if abs(majority) > TOLERATED_MS:
-            if self.has_skew:
+            if self.can_correct(round(-majority)):
                 remedy = "the leader corrects that within seconds"
             elif majority > 0:
                 remedy = "to correct it, stop all nodes and start them again"

@@ -55,14 +55,19 @@ def check(hello: Hello, own: Hello, spell: Callable[[str], str]) -> None:
         raise HandshakeError(RejectReason.MEMBER, text)
 
 
-def why_outdated(first: LinkMessage) -> str:
+def why_outdated(first: LinkMessage, oldest: Release) -> str:
     """Return why a peer that sends this after its ``Hello`` is refused; empty if it is not.
 
     The reason is a predicate of the sentence "n2 ...".
     """
     release = first.release if isinstance(first, Offer) else None
-    if release is not None and release >= OLDEST_RELEASE:
+    if release is not None and release >= oldest:
         return ""
+    if release is not None and release >= OLDEST_RELEASE:
+        return (
+            f"runs release {_show(release)}, which lacks what this cluster has used: start it with "
+            f"{_show(RELEASE)}, or go back with all members at once, as docs/upgrading.md says"
+        )
     theirs = "0.11 or earlier" if release is None else _show(release)
     return (
         f"runs release {theirs}, which is too old: upgrade all members to {_show(OLDEST_RELEASE)} "

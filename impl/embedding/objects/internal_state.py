@@ -7,6 +7,7 @@ from functools import cached_property
 from itertools import takewhile
 
 from impl.embedding.classes.commands import command, now
+from impl.embedding.classes.versions import LAG
 from impl.locks import PLACE_S, may_enter
 
 KEPT_OUTCOMES = 16
@@ -51,6 +52,15 @@ class Coordination:
     """The membership changes that wait for the leader, each with its deadline."""
     outcomes: dict[str, str] = field(default_factory=dict)
     """Why each of the last changes was refused; empty if it was made."""
+
+    @property
+    def lag_ms(self) -> int:
+        """How far the log's time is behind the ``now()`` of the user's code; see ``object_time``.
+
+        The last announcement has it. One of release 0.12 has none, and its commands ran without.
+        """
+        last = next(reversed(self.commands.values()), {})
+        return max(last.get(LAG, ()), default=0)
 
     @cached_property
     def _none_ends_before(self) -> dict[str, float]:
@@ -153,6 +163,8 @@ class Coordination:
 
     @command
     def announce(self, member: int, commands: dict[str, list[int]]) -> None:
+        if LAG in commands and (lag_ms := max([self.lag_ms, *commands[LAG]])):
+            commands[LAG] = [lag_ms]
         self.commands.pop(member, None)
         self.commands[member] = commands
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from impl.consensus.backup.snapshot_download import PIECE_BYTES
 from impl.consensus.member import MemberLimits, limits_of
+from impl.consensus.node.clock_correction import CHECK_S
 from impl.store.config.settings import StoreSettings
 from impl.store.data.limits import StoreLimits
 from impl.store.redis.limits import ClientLimits
@@ -19,7 +20,7 @@ class ServerLimits(MemberLimits):
     clients: ClientLimits = field(default_factory=ClientLimits)
     store: StoreLimits = field(default_factory=StoreLimits)
     backup_piece_bytes: int = PIECE_BYTES
-    clock_check_s: float = 5.0
+    clock_check_s: float = CHECK_S
     """The interval between comparisons of the cluster clock with the wall clocks."""
 
     @classmethod

@@ -32,6 +32,7 @@ from impl.consensus.health_conditions import Problem, printable
 from impl.consensus.member import Member, open_directory
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.consensus.membership.reachability import reaches_quorum
+from impl.consensus.node.clock_correction import correct_clock, share_skew
 from impl.consensus.node.node import Observer, Probes
 from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.storage import SqliteStorage
@@ -52,7 +53,7 @@ from impl.store.redis.network.listener import ClientListener
 from impl.store.redis.scripts.runner import Worker
 from impl.store.redis.session import InfoSections
 from impl.store.redis.watching.change_stream import Watchers
-from impl.store.server.clock_correction import correct_clock, share_skew
+from impl.store.server.clock_correction import set_skew
 from impl.store.server.limits import ServerLimits
 from impl.store.server.raft_commands import Administration
 from spec.log import last_index
@@ -117,7 +118,7 @@ class StoreServer:
             commands_version=newest_version(),
         )
         self.node, self.peers = member.node, member.peers
-        share_skew(self.node, store)
+        share_skew(self.node, lambda: store.timeline.skew_ms, can_correct=lambda error_ms: True)
         self.peers.on_refused = self.metrics.count_refused
         self.health = member.health
         self.health.sources.append(self._problems)
@@ -222,7 +223,9 @@ class StoreServer:
         """Start the background work without which the node can still serve."""
         upkeep: dict[str, Callable[[], Awaitable[None]]] = {
             "announcing the addresses": self.administration.announce_addresses,
-            "correcting the clock": partial(correct_clock, self.node, self._limits.clock_check_s),
+            "correcting the clock": partial(
+                correct_clock, self.node, partial(set_skew, self.node), self._limits.clock_check_s
+            ),
         }
         for subject, contexts in self._certificates.items():
             upkeep[f"watching the {subject}"] = partial(self._watch_certificates, subject, contexts)

@@ -75,7 +75,7 @@ class CallHistory:
             if machine.entry_index() > self.last_index:
                 self.last_index, self._recorder = machine.entry_index(), machine
             if machine.entry_index() == self.last_index and machine is self._recorder:
-                self._runs.append(_Run((command.name, form, data), machine.time_ms))
+                self._runs.append(_Run((command.name, form, data), machine.now_ms))
             return original(command, target, form, data)
 
         tap(machine, "invoke", invoke)

@@ -14,7 +14,12 @@ from tests import mutants
 
 pytestmark = pytest.mark.slow
 
-BOUNDS = {"two faults": {"faults": 2}, "three terms": {"terms": 3}, "delays": {"delays": True}}
+BOUNDS = {
+    "one fault": {},
+    "two faults": {"faults": 2},
+    "three terms": {"terms": 3},
+    "delays": {"delays": True},
+}
 MUTANTS = [
     name
     for name in mutants.names(mutants.KILLED_BY_A_TEST)
