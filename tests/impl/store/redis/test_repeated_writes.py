@@ -12,7 +12,7 @@ import os
 import signal
 import subprocess
 import sys
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
@@ -58,17 +58,17 @@ class Balancer:
         self.is_halfway, self.has_failed = asyncio.Event(), asyncio.Event()
 
     async def serve(self, from_client, to_client) -> None:
-        for port in self._ports:
-            with suppress(ConnectionRefusedError):
-                from_node, to_node = await asyncio.open_connection("127.0.0.1", port)
-                requests = asyncio.create_task(self._copy(from_client, to_node, is_request=True))
-                await self._copy(from_node, to_client, is_request=False)
-                requests.cancel()
-                to_node.close()
-                break
-        to_client.close()
+        with closing(to_client):
+            for port in self._ports:
+                with suppress(ConnectionRefusedError):
+                    from_node, to_node = await asyncio.open_connection("127.0.0.1", port)
+                    with closing(to_node):
+                        sending = asyncio.create_task(self._copy(from_client, to_node, True))
+                        await self._copy(from_node, to_client, False)
+                        sending.cancel()
+                    return
 
-    async def _copy(self, reader, writer, *, is_request: bool) -> None:
+    async def _copy(self, reader, writer, is_request: bool) -> None:
         with suppress(OSError):
             while data := await reader.read(1 << 16):
                 writer.write(data)
