@@ -2,6 +2,7 @@
 
 ``properties``       the properties of ``spec``, on the steps of real nodes
 ``cluster_time``     keys expire neither early nor late
+``lost_time``        by how much they may be late after changes of leader
 ``recovery``         convergence, equal replicas and bounded resources, once all faults have ended
 ``promptness``       a healthy cluster answers within a few round trips and fsyncs
 ``pending_requests`` no request waits for a dead leader once there is a new one
