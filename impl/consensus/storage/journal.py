@@ -440,8 +440,7 @@ def _sqlite_errors(path: Path, *, is_new: bool = False) -> Iterator[None]:
     except apsw.BusyError as error:
         raise StorageError(f"{path} is open in another program: end that one") from error
     except apsw.Error as error:
-        is_missing = isinstance(error, apsw.CantOpenError) and not exists(path)
-        is_corrupt = (is_missing or isinstance(error, _WRONG_CONTENTS)) and not is_new
+        is_corrupt = not is_new and (isinstance(error, _WRONG_CONTENTS) or not exists(path))
         kind = StorageDamaged if is_corrupt else StorageError
         raise kind(f"{path} (with its -wal): {error}") from error
 
