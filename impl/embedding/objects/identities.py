@@ -15,8 +15,9 @@ import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from enum import Enum
+from enum import Enum, EnumType
 from functools import cache
+from importlib import import_module
 from itertools import chain, compress, count, islice, repeat
 from operator import attrgetter, is_, ne, neg, not_
 from typing import Any
@@ -237,10 +238,14 @@ def _name_of(kind: type) -> str:
 
 
 def _class_named(name: str) -> type | None:
+    """Find a class, also if the program imports its module only when a command needs it."""
     module, qualified = name.split()
-    for base in (object,) if module == "builtins" else (Enum, tuple):
-        with suppress(Unreadable):
-            return loaded_class(module, qualified, base)
+    for imports in False, True:  # an import runs the user's code, so it comes last
+        for base in (object,) if module == "builtins" else (Enum, tuple):
+            with suppress(Unreadable, ImportError):
+                if imports:
+                    import_module(module)
+                return loaded_class(module, qualified, base)
     return None
 
 
@@ -254,16 +259,17 @@ class Restoration:
         self._stored = stored
         self._owners, self._steps = [0, *stored.owners], ["", *stored.steps]
         self._values: list[Any] = [state]
-        self._dicts: dict[int, list[Any]] = {}
-        """The values and then the keys of the dicts on the way, by place."""
+        self._opened: dict[int, list[Any]] = {}
+        """By place: the items of a tuple on the way, or the values and then the keys of a dict."""
+        self.lost: dict[Step, str] = {}
+        """The fields with a value that has not got its class back, each with the class's name."""
 
     def run(self) -> Iterator[None]:
         """Change the object in place."""
         stored, values = self._stored, self._values
         first_of = dict(zip(stored.shared, stored.firsts, strict=True))
-        classes: dict[int, type | None] = {}
-        for name, places in stored.classes.items():
-            classes |= dict.fromkeys(places, _class_named(name))
+        classes = {place: name for name, places in stored.classes.items() for place in places}
+        class_named = {name: _class_named(name) for name in stored.classes}
         constants_of: Callable[[type], dict[str, Any]] = cache(_constants_of)
         for place in range(1, len(self._owners)):
             if not place % STEP_PARTS:
@@ -279,46 +285,61 @@ class Restoration:
                 constant := constants_of(type(value)).get(name), value
             ):
                 self._put(place, constant)
-            elif (kind := classes.get(place)) not in (None, type(value)):
-                self._put(place, _recast(value, kind))
-        for place, parts in self._dicts.items():
-            size = len(owner := values[place])
-            owner.clear()
-            owner.update(zip(parts[size:], parts, strict=False))
+            elif name := classes.get(place, ""):
+                self._give_class(place, name, class_named[name])
+        self._close()
+
+    def _give_class(self, place: int, name: str, kind: type | None) -> None:
+        value = self._values[place]
+        if (own := _recast(value, kind)) is not MISSING:
+            self._put(place, own)
+        elif type(value).__qualname__ != name.split()[1]:  # else it is declared, and has moved
+            while self._owners[place]:
+                place = self._owners[place]
+            self.lost[self._steps[place]] = name.replace(" ", ".")
 
     def _get(self, place: int) -> Any:
         step, owner = self._steps[place], self._values[at := self._owners[place]]
         if isinstance(step, str):
             return getattr(owner, step, MISSING)
-        if isinstance(owner, dict):
-            if at not in self._dicts:
-                self._dicts[at] = [*owner.values(), *owner]
-            owner = self._dicts[at]
-        return owner[step] if isinstance(owner, list | tuple) and step < len(owner) else MISSING
+        if isinstance(owner, dict | tuple):
+            if at not in self._opened:
+                self._opened[at] = [*(owner.values() if isinstance(owner, dict) else ()), *owner]
+            owner = self._opened[at]
+        return owner[step] if isinstance(owner, list) and step < len(owner) else MISSING
 
     def _put(self, place: int, value: object) -> None:
         step, owner = self._steps[place], self._values[at := self._owners[place]]
         self._values[place] = value
         if isinstance(step, int):
-            if isinstance(owner, tuple):
-                items = (*owner[:step], value, *owner[step + 1 :])
-                self._put(at, tuple.__new__(type(owner), items))
-            else:
-                self._dicts.get(at, owner)[step] = value
+            self._opened.get(at, owner)[step] = value
         elif isinstance(owner, msgspec.Struct):
             msgspec.structs.force_setattr(owner, step, value)
         else:
             object.__setattr__(owner, step, value)
 
+    def _close(self) -> None:
+        """Build the tuples again, the inner ones first, and then hash the keys of the dicts."""
+        for place in sorted(self._opened, reverse=True):
+            if isinstance(owner := self._values[place], tuple):
+                self._put(place, tuple.__new__(type(owner), self._opened.pop(place)))
+        for place, parts in self._opened.items():
+            size = len(owner := self._values[place])
+            owner.clear()
+            owner.update(zip(parts[size:], parts, strict=False))
+
 
 def _recast(value: Any, kind: Any) -> Any:
-    """Return the equal value of another class; the value itself if that class has none any more."""
+    """Return the equal value of another class; ``MISSING`` if that class has none any more."""
+    if kind is type(value):
+        return value
     with suppress(TypeError, ValueError):
         if issubclass(kind, tuple):
             is_complete = len(getattr(kind, "_fields", value)) == len(value)
             own = tuple.__new__(kind, value) if is_complete else None
         else:
             own = kind(value.value if isinstance(value, Enum) else value)
-        if own == value:
+        if own == value or (own != own and value != value):  # NaN is unequal to itself
             return own
-    return value
+    members = kind if isinstance(kind, EnumType) else ()  # one may equal more than its ``value``
+    return next((member for member in members if member == value), MISSING)

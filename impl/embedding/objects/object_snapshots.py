@@ -124,5 +124,12 @@ def decoded(
                 f"({error.reason}): run that version"
             ) from None
     if IDENTITIES in fields:
-        yield from Restoration(state, decode(fields[IDENTITIES], type=Identities)).run()
+        restoration = Restoration(state, decode(fields[IDENTITIES], type=Identities))
+        yield from restoration.run()
+        for field, kind in restoration.lost.items():
+            if (subject := f"{schema.name}.{field}") not in schema.accepted:
+                raise LookupError(
+                    f"{subject} holds a {kind} that this code lacks: define it again, or add "
+                    f"{subject!r} to {schema.name}.ACCEPT_CHANGES to read it as the declared type"
+                )
     return state
