@@ -168,14 +168,21 @@ def _zone_of(words: list[str]) -> tzinfo | None:
             return None
 
 
-class Unset(Scalar):
-    """``msgspec.UNSET``. It has no plain form of its own, so a union always tags it."""
+class Sentinel(Codec):
+    """The type of one object. It has no plain form of its own, so a union always tags it."""
+
+    wire = ()
+
+    def __init__(self, hint: Any, value: object) -> None:
+        self.hint, self.value, self.classes = hint, value, (type(value),)
+        self.name = self.kind = hint.__name__
 
     def pack(self, value: Any, packing: Packing, levels: int) -> None:
-        super().pack(value, packing, levels)
+        if value is not self.value:
+            raise Refused(f"Expected `{self.name}`, got {reprlib.repr(value)}; change the type")
 
     def unpack(self, plain: Any) -> Any:
-        return msgspec.UNSET
+        return self.value
 
 
 SCALARS: dict[type, Codec] = {
@@ -191,7 +198,7 @@ SCALARS: dict[type, Codec] = {
         *(Scalar(kind, (str,)) for kind in (Decimal, UUID, date, timedelta)),
         Moment(datetime, (str, datetime)),
         Moment(time, (str,)),
-        Unset(msgspec.UnsetType, ()),
+        Sentinel(msgspec.UnsetType, msgspec.UNSET),
     )
 }
 

@@ -14,10 +14,10 @@ from msgspec.msgpack import Decoder, decode, encode
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
 from impl.embedding.codec.base import Packing, Unreadable, parse
+from impl.embedding.codec.identities import Identities, Restoration, Search, can_keep, constants_for
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.member.base_state_machine import SLICE_BYTES
-from impl.embedding.objects.identities import Identities, Restoration, Search, can_keep
 from impl.embedding.objects.internal_state import Coordination
 from impl.embedding.objects.kept_replies import BySerial
 
@@ -86,7 +86,8 @@ def check_conversions(schema: Schema, name: str, packing: Packing) -> None:
 def _identities(schema: Schema, state: object, packings: dict[str, Packing]) -> Iterator[bytes]:
     converted = frozenset[type]().union(*(packing.converted for packing in packings.values()))
     flat = [name for name in schema.flat_fields if not packings[name].converted]
-    search = Search(flat, converted)
+    constants = constants_for(schema.fields.values(), schema.kind)  # also those since the start
+    search = Search(flat, converted, constants)
     for _ in search.run(state):
         yield PAUSE
     for name in sorted(search.shared_below_own_code()):

@@ -35,6 +35,9 @@ class PlainObject:
     def state(self) -> Any:
         return self._machine.state
 
+    def copy_of_state(self) -> Any:
+        return self._machine.schema.copy(self.state)
+
     def call(
         self, method: Callable[..., Any], args: tuple[Any, ...], named: Mapping[str, Any]
     ) -> Any:

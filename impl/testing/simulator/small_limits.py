@@ -106,6 +106,7 @@ CONSTANTS: dict[str, list[float]] = {
     "impl.consensus.storage.journal.DELETED_BYTES_PER_APPEND": [1],
     "impl.consensus.storage.snapshots._PIECE": [100],
     "impl.consensus.transport.connections.RECEIPT_BYTES": [4000],  # an offer is never long
+    "impl.embedding.codec.identities.STEP_PARTS": [1, 3],
     "impl.embedding.codec.pieces.BATCH_ITEMS": [1, 2],
     "impl.embedding.codec.pieces.BUDGET": [2, 8],
     "impl.embedding.codec.pieces.PIECE_BYTES": [8],
@@ -113,7 +114,6 @@ CONSTANTS: dict[str, list[float]] = {
     "impl.embedding.member.checksums.IDLE_INTERVAL_S": [8],
     "impl.embedding.objects.exactly_once_calls.BATCH_CALLS": [1, 2],
     "impl.embedding.objects.exactly_once_calls.MAX_OUTSTANDING": [2],
-    "impl.embedding.objects.identities.STEP_PARTS": [1, 3],
     "impl.embedding.objects.kept_replies.MAX_KEPT_BYTES": [0, 200],
     "impl.store.data.revisions.MAX_CHANGES": [2],
     "impl.store.data.revisions.MAX_EVENTS": [30, 300],

@@ -351,7 +351,7 @@ def test_a_field_that_blocks_compaction_is_named_with_the_remedy() -> None:
 
 def test_a_large_object_keeps_what_it_shares(monkeypatch) -> None:
     """Its batches end in the middle of containers."""
-    monkeypatch.setattr("impl.embedding.objects.identities.STEP_PARTS", 3)
+    monkeypatch.setattr("impl.embedding.codec.identities.STEP_PARTS", 3)
     names = [name for name in HOLDERS if name != "indexed"]
     calls = [("store", {"name": name, "number": number}) for number in range(4) for name in names]
     calls += [("convert", {"what": what}) for what in 4 * ["a Decimal"] + ["an int for a Decimal"]]

@@ -1,7 +1,7 @@
 """What a snapshot keeps of an object besides its values, which the codec encodes as a tree.
 
 * An object that is in several places is one object after a restore.
-* A sentinel, such as ``UNSET = Unset()``, is that constant of its module again.
+* A constant, such as ``UNSET = Unset()``, is that object again. Calls and results keep this too.
 * A value that the codec converts, such as an ``int`` in a ``Decimal`` field, gets its class back.
 
 A *place* is a part of the value at an earlier place: a field by its name, or an item by its
@@ -11,7 +11,6 @@ position, which is negative for the key of a dict. Place 0 is the object itself.
 from __future__ import annotations
 
 import dataclasses
-import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -24,9 +23,9 @@ from typing import Any
 
 import msgspec
 
-from impl.embedding.classes.defaults import is_constant
-from impl.embedding.codec.base import Unreadable
-from impl.embedding.codec.comparison import is_identical
+from impl.embedding.codec.base import Codec, Unreadable
+from impl.embedding.codec.constants import Constants, constant_for, constants_of
+from impl.embedding.codec.descriptions import codecs_in
 from impl.embedding.codec.exceptions import loaded_class
 
 Step = int | str
@@ -46,7 +45,7 @@ class Identities(msgspec.Struct, omit_defaults=True):
     firsts: list[int] = []
     """The places whose object is also at an earlier place, and for each of them the earliest."""
     constants: dict[int, str] = {}
-    """The places of sentinels, each with its name."""
+    """The places of constants, each with its name."""
     classes: dict[str, list[int]] = {}
     """The places of the values that may have been converted, by the name of their own class."""
 
@@ -61,6 +60,36 @@ def can_keep(kind: type) -> bool:
 # --- Finding ------------------------------------------------------------------------------------
 
 
+def constants_for(roots: Iterable[Codec], home: type) -> Constants:
+    """Return the constants that values of some types can hold."""
+    kinds = (kind for codec in codecs_in(roots) for kind in (*codec.classes, *codec.inner_classes))
+    return constants_of(dict.fromkeys(k for k in kinds if _fields_of(k) is not None), home)
+
+
+def constants_in(items: Iterable[object], constants: Constants) -> Identities | None:
+    """Return where arguments or a result have constants, if they do. These are copied as trees."""
+    values: list[Any] = [[*items]]
+    found = Identities()
+    for place, value in enumerate(values):  # the list grows meanwhile
+        if id(value) in constants:
+            found.constants[place] = constants[id(value)].name
+            continue
+        for step, part in _parts_of(value):
+            if _has_parts(type(part)):
+                values.append(part)
+                found.owners.append(place)
+                found.steps.append(step)
+    return found if found.constants else None
+
+
+def _parts_of(value: Any) -> Iterable[tuple[Step, Any]]:
+    if (names := _fields_of(type(value))) is not None:
+        return [(name, getattr(value, name)) for name in names]
+    if isinstance(value, dict):
+        return chain(enumerate(value.values()), enumerate(value, -len(value)))
+    return enumerate(value)
+
+
 class Search:
     """One walk over an object.
 
@@ -68,9 +97,11 @@ class Search:
     would take as long as their encoding.
     """
 
-    def __init__(self, flat: Collection[str], converted: Collection[type]) -> None:
+    def __init__(
+        self, flat: Collection[str], converted: Collection[type], constants: Constants
+    ) -> None:
         """Skip the items of the ``flat`` fields, and note the values of ``converted`` classes."""
-        self._flat, self._converted = flat, converted
+        self._flat, self._converted, self._constants = flat, converted, constants
         self._values: list[Any] = []
         self._owners: list[int] = []
         self._steps: list[Step] = []
@@ -79,7 +110,6 @@ class Search:
         """The places to visit, in their order, with the class of their values."""
         self._first_place: dict[int, int] = {}
         """By the ``id`` of a value."""
-        self._constants_of: Callable[[type], dict[str, Any]] = cache(_constants_of)
         self._noted = Identities()
         """The findings, by the numbers of all places."""
         self.found = Identities()
@@ -99,6 +129,9 @@ class Search:
                 if (work := work + size + 50) > STEP_PARTS:
                     work = 0
                     yield
+        for key, constant in self._constants.items():
+            if key in self._first_place:
+                self._noted.constants[self._first_place[key]] = constant.name
         yield from self._renumber()
 
     def _visit(self, kind: type, batch: range) -> Iterator[int]:
@@ -106,11 +139,11 @@ class Search:
         if kind in self._converted:
             self._noted.classes.setdefault(_name_of(kind), []).extend(batch)
         if kind is bytearray:  # it can be shared, but has no parts
-            self._first_of(kind, batch)
+            self._first_of(batch)
         if not _has_parts(kind):
             return
         # A tuple cannot change, and a restore may have to build it again: only its items count.
-        places = batch if issubclass(kind, tuple) else self._first_of(kind, batch)
+        places = batch if issubclass(kind, tuple) else self._first_of(batch)
         if self._owners[batch.start] == 0:  # the fields of the object have the first places
             places = [p for p in places if self._owners[p] or self._steps[p] not in self._flat]
         values = [*map(self._values.__getitem__, places)]
@@ -124,13 +157,10 @@ class Search:
         elif names is None:
             yield from self._add_items(places, values, iter)
 
-    def _first_of(self, kind: type, batch: range) -> Sequence[int]:
+    def _first_of(self, batch: range) -> Sequence[int]:
         """Return the places whose object is at no earlier place, and note the others."""
         ids = map(id, self._values[batch.start : batch.stop])
         firsts = [*map(self._first_place.setdefault, ids, batch, strict=True)]
-        for name, constant in self._constants_of(kind).items():
-            if (place := self._first_place.get(id(constant))) is not None:
-                self._noted.constants[place] = name
         if not any(is_later := [*map(ne, firsts, batch, strict=True)]):
             return batch
         self._noted.shared += compress(batch, is_later)
@@ -226,13 +256,6 @@ def _has_parts(kind: type) -> bool:
     return is_container or _fields_of(kind) is not None
 
 
-def _constants_of(kind: type) -> dict[str, Any]:
-    """Return the unchangeable instances of a class that it or its module has a name for."""
-    module = sys.modules.get(kind.__module__)
-    named = getattr(module, "__dict__", {}) | dict(vars(kind))
-    return {name: each for name, each in named.items() if type(each) is kind and is_constant(each)}
-
-
 def _name_of(kind: type) -> str:
     return f"{kind.__module__} {kind.__qualname__}"
 
@@ -250,6 +273,13 @@ def _class_named(name: str) -> type | None:
 
 
 # --- Restoring ----------------------------------------------------------------------------------
+
+
+def with_constants(items: Iterable[object], stored: Identities) -> list[Any]:
+    """Reverse ``constants_in``, for the decoded items."""
+    for _ in Restoration(restored := [*items], stored).run():
+        pass
+    return restored
 
 
 class Restoration:
@@ -270,7 +300,6 @@ class Restoration:
         first_of = dict(zip(stored.shared, stored.firsts, strict=True))
         classes = {place: name for name, places in stored.classes.items() for place in places}
         class_named = {name: _class_named(name) for name in stored.classes}
-        constants_of: Callable[[type], dict[str, Any]] = cache(_constants_of)
         for place in range(1, len(self._owners)):
             if not place % STEP_PARTS:
                 yield
@@ -281,10 +310,8 @@ class Restoration:
                 if values[first] is MISSING:
                     values[first] = value
                 self._put(place, values[first])
-            elif (name := stored.constants.get(place, "")) and is_identical(
-                constant := constants_of(type(value)).get(name), value
-            ):
-                self._put(place, constant)
+            elif name := stored.constants.get(place, ""):
+                self._put(place, constant_for(value, name))
             elif name := classes.get(place, ""):
                 self._give_class(place, name, class_named[name])
         self._close()
@@ -341,5 +368,7 @@ def _recast(value: Any, kind: Any) -> Any:
             own = kind(value.value if isinstance(value, Enum) else value)
         if own == value or (own != own and value != value):  # NaN is unequal to itself
             return own
-    members = kind if isinstance(kind, EnumType) else ()  # one may equal more than its ``value``
+    members: Iterable[Enum] = (
+        kind if isinstance(kind, EnumType) else ()
+    )  # one may equal more than its ``value``
     return next((member for member in members if member == value), MISSING)
