@@ -103,9 +103,10 @@ def _renumberings(old: Node, new: Node) -> Iterator[str]:
 def _changed_child(old: Node, new: Node, key: str) -> str:
     """Return why a field, an item or a parameter is not safe, apart from its type."""
     if key in old.children and key in new.children:
-        checksums = {old.constants.get(key, 0), new.constants.get(key, 0)} - {0}
-        text = "its default has changed, or differs between processes: use the old constant"
-        return text if len(checksums) > 1 else ""
+        for one, other in (old.constants, new.constants), (old.zoned, new.zoned):
+            if len({one.get(key, 0), other.get(key, 0)} - {0}) > 1:
+                return "its default has changed, or differs between processes: use the old constant"
+        return ""
     node, verb = (new, "new") if key in new.children else (old, "gone")
     if node.kind == "named row":
         return f"it is {verb}, but a NamedTuple cannot change its length: {MOVE}"

@@ -117,6 +117,9 @@ class Moment(Scalar):
             return value  # msgspec writes it exactly
         if is_foreign := _words_of(value.tzinfo) is None:
             packing.converted |= {type(value.tzinfo)}
+        elif type(value.tzinfo) is ZoneInfo:
+            packing.has_zone_rules = True  # so a checksum must not ask for the instant
+            return _with_zone(value)
         if is_foreign or packing.for_checksum:
             offset = value.utcoffset()
             value = value.replace(tzinfo=None if offset is None else timezone(offset), fold=0)
@@ -125,17 +128,21 @@ class Moment(Scalar):
         if packing.for_checksum and self.hint is datetime:
             with suppress(OverflowError):  # in the first and the last hours of the calendar
                 return value.astimezone(UTC)  # as format 1 has restored it
-        words = _words_of(value.tzinfo) or []
-        is_unnamed_offset = words[1:] == [""]
+        is_unnamed_offset = (_words_of(value.tzinfo) or [])[1:] == [""]
         if is_unnamed_offset and not value.fold and not value.utcoffset() % MINUTE:
             return value.isoformat()  # RFC 3339 has neither folds nor seconds in an offset
-        return "|".join([value.replace(tzinfo=None).isoformat(), str(value.fold), *words])
+        return _with_zone(value)
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) is not str or "|" not in plain:
             return super().unpack(plain)
         local, fold, *words = plain.split("|", 3)
         return super().unpack(local).replace(fold=int(fold), tzinfo=_zone_of(words))
+
+
+def _with_zone(value: datetime | time) -> str:
+    words = _words_of(value.tzinfo) or []
+    return "|".join([value.replace(tzinfo=None).isoformat(), str(value.fold), *words])
 
 
 def _words_of(zone: tzinfo | None) -> list[str] | None:
