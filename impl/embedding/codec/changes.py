@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from impl.embedding.codec.descriptions import Description, Node
+from impl.embedding.codec.descriptions import Description, Node, are_of_one_kind
 
 ENUMS = "enum", "enum by name", "flag"
 MOVE = "add a field or a command with the new type, and keep the old one"
@@ -56,11 +56,12 @@ def _shared_alternatives(
             return None
     for name, other in product(sorted(olds.keys() - old_tags), sorted(news.keys() - new_tags)):
         is_free = name not in pairs and other not in pairs.values()
-        if is_free and stored[olds[name]].kind == own[news[other]].kind:
+        if is_free and are_of_one_kind(stored[olds[name]], own[news[other]]):
             pairs[name] = other  # data without a tag does not have the name
     shared = [(olds[name], news[other]) for name, other in pairs.items()]
     is_whole = len(shared) == min(len(olds), len(news))
-    return shared if is_whole and all(stored[a].kind == own[b].kind for a, b in shared) else None
+    are_alike = all(are_of_one_kind(stored[one], own[other]) for one, other in shared)
+    return shared if is_whole and are_alike else None
 
 
 def _alternatives(description: Description, at: int) -> dict[str, int]:

@@ -10,7 +10,6 @@ position, which is negative for the key of a dict. Place 0 is the object itself.
 
 from __future__ import annotations
 
-import dataclasses
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -24,6 +23,7 @@ from typing import Any
 import msgspec
 
 from impl.embedding.codec.base import Codec, Unreadable
+from impl.embedding.codec.comparison import fields_of
 from impl.embedding.codec.constants import Constants, constant_for, constants_of
 from impl.embedding.codec.descriptions import codecs_in
 from impl.embedding.codec.exceptions import loaded_class
@@ -63,7 +63,7 @@ def can_keep(kind: type) -> bool:
 def constants_for(roots: Iterable[Codec], home: type) -> Constants:
     """Return the constants that values of some types can hold."""
     kinds = (kind for codec in codecs_in(roots) for kind in (*codec.classes, *codec.inner_classes))
-    return constants_of(dict.fromkeys(k for k in kinds if _fields_of(k) is not None), home)
+    return constants_of(dict.fromkeys(k for k in kinds if fields_of(k) is not None), home)
 
 
 def constants_in(items: Iterable[object], constants: Constants) -> Identities | None:
@@ -75,7 +75,8 @@ def constants_in(items: Iterable[object], constants: Constants) -> Identities | 
             found.constants[place] = constants[id(value)].name
             continue
         for step, part in _parts_of(value):
-            if _has_parts(type(part)):
+            kind: type = type(part)
+            if _has_parts(kind):
                 values.append(part)
                 found.owners.append(place)
                 found.steps.append(step)
@@ -83,7 +84,8 @@ def constants_in(items: Iterable[object], constants: Constants) -> Identities | 
 
 
 def _parts_of(value: Any) -> Iterable[tuple[Step, Any]]:
-    if (names := _fields_of(type(value))) is not None:
+    kind: type = type(value)
+    if (names := fields_of(kind)) is not None:
         return [(name, getattr(value, name)) for name in names]
     if isinstance(value, dict):
         return chain(enumerate(value.values()), enumerate(value, -len(value)))
@@ -147,7 +149,7 @@ class Search:
         if self._owners[batch.start] == 0:  # the fields of the object have the first places
             places = [p for p in places if self._owners[p] or self._steps[p] not in self._flat]
         values = [*map(self._values.__getitem__, places)]
-        names = _fields_of(kind)
+        names = fields_of(kind)
         for name in names or ():
             self._add([*map(attrgetter(name), values)], places, repeat(name))
             yield len(values)
@@ -239,21 +241,9 @@ class Search:
 
 
 @cache
-def _fields_of(kind: type) -> Sequence[str] | None:
-    """Return the names of the fields of a record's class; ``None`` for any other class."""
-    if issubclass(kind, Enum):
-        return None
-    if dataclasses.is_dataclass(kind):
-        return [field.name for field in dataclasses.fields(kind)]
-    if hasattr(kind, "__attrs_attrs__"):
-        return [attribute.name for attribute in kind.__attrs_attrs__]
-    return kind.__struct_fields__ if issubclass(kind, msgspec.Struct) else None
-
-
-@cache
 def _has_parts(kind: type) -> bool:
     is_container = issubclass(kind, list | tuple | dict) and not issubclass(kind, Enum)
-    return is_container or _fields_of(kind) is not None
+    return is_container or fields_of(kind) is not None
 
 
 def _name_of(kind: type) -> str:
