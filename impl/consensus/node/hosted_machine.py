@@ -27,6 +27,11 @@ class HostedMachine(StateMachine, Protocol):
         return inf
 
     @property
+    def needs_correction(self) -> bool:
+        """Whether only a command can make a snapshot possible. Its host then limits the log."""
+        return False
+
+    @property
     def quota(self) -> int:
         """Its limit on memory, or 0 if it has none."""
         return 0
