@@ -13,13 +13,13 @@ from copy import copy
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
-from functools import reduce
+from functools import lru_cache, reduce
 from typing import NamedTuple
 from uuid import UUID
 
 from msgspec import Struct
 
-from impl.embedding.codec.comparison import attributes_of, is_identical
+from impl.embedding.codec.comparison import attributes_of, fields_of, is_identical
 
 SCALARS = type(None), int, float, str, bytes, Decimal, UUID, date, time, timedelta, Enum
 
@@ -64,14 +64,27 @@ def constant_for(value: object, name: str) -> object:
     The name may be a variable of the writer's script, or may have another value by now. Then the
     data is still whole, and nothing here can be compared with it.
     """
+    kind: type = type(value)
+    try:
+        candidates = [_named(kind, name)]
+    except LookupError:
+        is_renamed = name.rpartition(" ")[2].isupper()
+        candidates = [each.value for each in constants_of([kind]).values() if is_renamed]
+    for constant in candidates:
+        pairs = ((getattr(value, n), getattr(constant, n)) for n in fields_of(kind) or ())
+        if all(is_identical(*pair) for pair in pairs):
+            return constant
+    return value
+
+
+@lru_cache(1024)
+def _named(kind: type, name: str) -> object:
     module, _, path = name.rpartition(" ")
-    kind = type(value)
     for owner in [sys.modules.get(module)] if module else [kind, sys.modules.get(kind.__module__)]:
         found = reduce(lambda outer, step: getattr(outer, step, None), path.split("."), owner)
-        if is_identical(found, value) and is_constant(found):
+        if type(found) is kind and is_constant(found):
             return found
-    renamed = constants_of([kind]).values() if path.isupper() else ()
-    return next((each.value for each in renamed if is_identical(each.value, value)), value)
+    raise LookupError(name)
 
 
 def is_constant(value: object) -> bool:

@@ -6,6 +6,7 @@ import reprlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from msgspec import Raw
 from msgspec.msgpack import Ext
 
 from impl.embedding.codec.base import ARRAYS, Codec, Key, Packing, Refused, Unreadable
@@ -37,6 +38,8 @@ class Array(Container):
         self.item, self.children = item, {"item": item}
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
+        if packing.repeats and (known := packing.repeats.meet(self, value, packing, levels)):
+            return known
         if type(value) not in self.classes:
             value = self.convert(value, packing)
         packing.enter(len(value), levels)
@@ -50,7 +53,7 @@ class Array(Container):
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS:
-            raise self.unreadable(plain)
+            return self.follow(plain)
         verbatim = self.item.verbatim
         for item in plain:
             if type(item) is not verbatim:
@@ -72,6 +75,8 @@ class Dictionary(Container):
         self.key, self.item, self.children = key, item, {"key": key, "item": item}
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
+        if packing.repeats and (known := packing.repeats.meet(self, value, packing, levels)):
+            return known
         packing.enter(len(value := self.checked(value, packing)), levels)
         plain = {}
         try:
@@ -84,7 +89,7 @@ class Dictionary(Container):
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) is not dict:
-            raise self.unreadable(plain)
+            return self.follow(plain)
         return {
             self.key.unpack(key.plain if type(key) is Key else key): self.item.unpack(item)
             for key, item in plain.items()
@@ -100,7 +105,7 @@ def _hashable(plain: Any) -> Any:
     """Return a form of a plain value that can be the key of a dict, and has the same encoding."""
     if type(plain) in ARRAYS:
         return tuple(map(_hashable, plain))
-    return Key(plain) if type(plain) in (dict, Ext) else plain
+    return Key(plain) if type(plain) in (dict, Ext, Raw) else plain
 
 
 class Row(Container):
@@ -123,6 +128,8 @@ class Row(Container):
         self.lengths = range(len(self.required), len(items) + 1)
 
     def checked(self, value: Any, packing: Packing) -> Any:
+        if type(value) is tuple and self.kind == "row" and len(value) in self.lengths:
+            return value  # the common case
         if getattr(value, "__dict__", None) and isinstance(value, tuple):
             raise Refused("its attributes would be lost; use a dataclass")
         if type(value) not in self.classes:
@@ -133,6 +140,8 @@ class Row(Container):
         return value
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
+        if packing.repeats and (known := packing.repeats.meet(self, value, packing, levels)):
+            return known
         packing.enter(len(value := self.checked(value, packing)), levels)
         plain: list[Any] = []
         try:
@@ -183,6 +192,8 @@ class FixedKeys(Container):
         return ""
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
+        if packing.repeats and (known := packing.repeats.meet(self, value, packing, levels)):
+            return known
         packing.enter(len(plain := self.checked(value, packing)), levels)
         try:
             for key, item in plain.items():
@@ -193,7 +204,7 @@ class FixedKeys(Container):
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) is not dict:
-            raise self.unreadable(plain)
+            return self.follow(plain)
         if problem := self._wrong_key(plain):
             raise Unreadable(problem)
         return {key: self.children[key].unpack(item) for key, item in plain.items()}

@@ -48,6 +48,8 @@ class Identities(msgspec.Struct, omit_defaults=True):
     """The places of constants, each with its name."""
     classes: dict[str, list[int]] = {}
     """The places of the values that may have been converted, by the name of their own class."""
+    definitions: dict[str, list[msgspec.Raw]] = {}
+    """What the references in each field stand for; see ``repeats``."""
 
 
 def can_keep(kind: type) -> bool:
@@ -66,9 +68,9 @@ def constants_for(roots: Iterable[Codec], home: type) -> Constants:
     return constants_of(dict.fromkeys(k for k in kinds if fields_of(k) is not None), home)
 
 
-def constants_in(items: Iterable[object], constants: Constants) -> Identities | None:
+def constants_in(whole: object, constants: Constants) -> Identities | None:
     """Return where arguments or a result have constants, if they do. These are copied as trees."""
-    values: list[Any] = [[*items]]
+    values: list[Any] = [[whole]]  # in a list, since it may be a constant itself
     found = Identities()
     for place, value in enumerate(values):  # the list grows meanwhile
         if id(value) in constants:
@@ -265,11 +267,11 @@ def _class_named(name: str) -> type | None:
 # --- Restoring ----------------------------------------------------------------------------------
 
 
-def with_constants(items: Iterable[object], stored: Identities) -> list[Any]:
-    """Reverse ``constants_in``, for the decoded items."""
-    for _ in Restoration(restored := [*items], stored).run():
+def with_constants[T](decoded: T, stored: Identities) -> T:
+    """Reverse ``constants_in``."""
+    for _ in Restoration(holder := [decoded], stored).run():
         pass
-    return restored
+    return holder[0]
 
 
 class Restoration:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 MAX_DEPTH = 1200
 """How deep arrays and maps may be nested. The previous release reads no more."""
-FRAMES_PER_LEVEL = 6
+FRAMES_PER_LEVEL = 8
 """More than any codec, or ``copy.deepcopy``, needs."""
 MAX_LIMIT = 2**31 - 1
 

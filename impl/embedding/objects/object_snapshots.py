@@ -13,11 +13,11 @@ from msgspec.msgpack import Decoder, decode, encode
 
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
-from impl.embedding.codec.base import Packing, Unreadable, parse
+from impl.embedding.codec.base import Packing, Unreadable
 from impl.embedding.codec.identities import Identities, Restoration, Search, can_keep, constants_for
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.member.base_state_machine import SLICE_BYTES
+from impl.embedding.codec.repeats import parse_field
 from impl.embedding.objects.internal_state import Coordination
 from impl.embedding.objects.kept_replies import BySerial
 
@@ -48,14 +48,14 @@ split = Decoder(tuple[Head, Fields]).decode
 
 
 def write(
-    schema: Schema, state: object, head: Head, chunk_bytes: int = SLICE_BYTES
+    schema: Schema, state: object, head: Head, chunk_bytes: int, *, may_refer: bool
 ) -> Generator[bytes]:
     """Yield the chunks of a snapshot. Raises ``TypeError`` if it could not be restored."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
     head.changed.append(FORMAT_2)
     chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields) + 1))
-    for name, pieces in entries(schema, state):
+    for name, pieces in entries(schema, state, may_refer=may_refer):
         chunk += encode(name)
         for piece in pieces:
             chunk += piece
@@ -65,13 +65,19 @@ def write(
     yield bytes(chunk)
 
 
-def entries(schema: Schema, state: object) -> Iterator[tuple[str, Iterator[bytes]]]:
+def entries(
+    schema: Schema, state: object, *, may_refer: bool
+) -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield each key of the map with the pieces of its value, which must be read at once."""
     packings = {name: Packing() for name in schema.fields}
+    definitions = {}
     for name, packing in packings.items():
-        yield name, schema.pieces(state, name, packing)
+        repeats = schema.repeats(name, may_refer=may_refer)
+        yield name, schema.pieces(state, name, packing, repeats)
         check_conversions(schema, name, packing)
-    yield IDENTITIES, _identities(schema, state, packings)
+        if repeats and repeats.definitions:
+            definitions[name] = repeats.definitions
+    yield IDENTITIES, _identities(schema, state, packings, definitions)
 
 
 def check_conversions(schema: Schema, name: str, packing: Packing) -> None:
@@ -83,7 +89,12 @@ def check_conversions(schema: Schema, name: str, packing: Packing) -> None:
         )
 
 
-def _identities(schema: Schema, state: object, packings: dict[str, Packing]) -> Iterator[bytes]:
+def _identities(
+    schema: Schema,
+    state: object,
+    packings: dict[str, Packing],
+    definitions: dict[str, list[msgspec.Raw]],
+) -> Iterator[bytes]:
     converted = frozenset[type]().union(*(packing.converted for packing in packings.values()))
     flat = [name for name in schema.flat_fields if not packings[name].converted]
     constants = constants_for(schema.fields.values(), schema.kind)  # also those since the start
@@ -97,6 +108,7 @@ def _identities(schema: Schema, state: object, packings: dict[str, Packing]) -> 
                 "place, and has attributes that __post_init__ derives, perhaps from that object; "
                 "declare those as fields, or store a copy"
             )
+    search.found.definitions = definitions
     yield encode(search.found)
 
 
@@ -115,22 +127,23 @@ def decoded(
 ) -> Generator[None, None, Any]:
     """Return the object of a snapshot's map, in steps."""
     state = schema.kind()
+    stored = decode(fields[IDENTITIES], type=Identities) if IDENTITIES in fields else Identities()
     for name in filter(fields.__contains__, schema.fields):
         try:
-            steps = unpack_in_steps(schema.fields[name], with_deep_stack(parse, fields[name]))
-            object.__setattr__(state, name, (yield from steps))
+            plain = with_deep_stack(parse_field, fields[name], stored.definitions.get(name, ()))
+            value = yield from unpack_in_steps(schema.fields[name], plain)
+            object.__setattr__(state, name, value)
         except Unreadable as error:
             raise LookupError(
                 f"{schema.name}.{name} had another type when the snapshot was taken "
                 f"({error.reason}): run that version"
             ) from None
-    if IDENTITIES in fields:
-        restoration = Restoration(state, decode(fields[IDENTITIES], type=Identities))
-        yield from restoration.run()
-        for field, kind in restoration.lost.items():
-            if (subject := f"{schema.name}.{field}") not in schema.accepted:
-                raise LookupError(
-                    f"{subject} holds a {kind} that this code lacks: define it again, or add "
-                    f"{subject!r} to {schema.name}.ACCEPT_CHANGES to read it as the declared type"
-                )
+    restoration = Restoration(state, stored)
+    yield from restoration.run()
+    for field, kind in restoration.lost.items():
+        if (subject := f"{schema.name}.{field}") not in schema.accepted:
+            raise LookupError(
+                f"{subject} holds a {kind} that this code lacks: define it again, or add "
+                f"{subject!r} to {schema.name}.ACCEPT_CHANGES to read it as the declared type"
+            )
     return state

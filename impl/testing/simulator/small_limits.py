@@ -111,6 +111,8 @@ CONSTANTS: dict[str, list[float]] = {
     "impl.embedding.codec.pieces.BUDGET": [2, 8],
     "impl.embedding.codec.pieces.PIECE_BYTES": [8],
     "impl.embedding.codec.pieces.SPLIT_DEPTH": [2],
+    "impl.embedding.codec.repeats.COPIED_BYTES": [0],
+    "impl.embedding.codec.repeats.SMALL_BYTES": [0],
     "impl.embedding.member.checksums.IDLE_INTERVAL_S": [8],
     "impl.embedding.objects.exactly_once_calls.BATCH_CALLS": [1, 2],
     "impl.embedding.objects.exactly_once_calls.MAX_OUTSTANDING": [2],
