@@ -10,6 +10,7 @@ position, which is negative for the key of a dict. Place 0 is the object itself.
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -18,6 +19,7 @@ from functools import cache
 from importlib import import_module
 from itertools import chain, compress, count, islice, repeat
 from operator import attrgetter, is_, ne, neg, not_
+from threading import Thread
 from typing import Any
 
 import msgspec
@@ -31,6 +33,8 @@ from impl.embedding.codec.exceptions import loaded_class
 Step = int | str
 STEP_PARTS = 10_000
 """How many parts are handled between two pauses."""
+IMPORT_S = 10.0
+"""How long a restore waits for the import of a module that the snapshot names."""
 MISSING: Any = object()
 """The value at a place that this version of the class lacks."""
 
@@ -255,13 +259,20 @@ def _name_of(kind: type) -> str:
 def _class_named(name: str) -> type | None:
     """Find a class, also if the program imports its module only when a command needs it."""
     module, qualified = name.split()
-    for imports in False, True:  # an import runs the user's code, so it comes last
-        for base in (object,) if module == "builtins" else (Enum, tuple):
-            with suppress(Unreadable, ImportError):
-                if imports:
-                    import_module(module)
-                return loaded_class(module, qualified, base)
+    if module not in sys.modules:
+        # The import waits for ever if it needs a module that is itself waiting for this start.
+        importing = Thread(target=_import, args=[module], daemon=True)
+        importing.start()
+        importing.join(IMPORT_S)
+    for base in (object,) if module == "builtins" else (Enum, tuple):
+        with suppress(Unreadable):
+            return loaded_class(module, qualified, base)
     return None
+
+
+def _import(module: str) -> None:
+    with suppress(ImportError):
+        import_module(module)
 
 
 # --- Restoring ----------------------------------------------------------------------------------

@@ -143,7 +143,8 @@ def decoded(
     for field, kind in restoration.lost.items():
         if (subject := f"{schema.name}.{field}") not in schema.accepted:
             raise LookupError(
-                f"{subject} holds a {kind} that this code lacks: define it again, or add "
-                f"{subject!r} to {schema.name}.ACCEPT_CHANGES to read it as the declared type"
+                f"{subject} holds a {kind} that is not found: define or import it before the "
+                f"start, or add {subject!r} to {schema.name}.ACCEPT_CHANGES to read the value as "
+                "the declared type"
             )
     return state
