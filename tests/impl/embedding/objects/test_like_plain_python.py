@@ -1,19 +1,28 @@
 """Generated programs give the results of a plain object, or the library refuses by name.
 
 A program stores, shares, moves and changes values. Each call returns a description of the whole
-object: its values, their classes, and which of them are one object.
+object: its values, their classes, and which of them are one object. After a restart, a module is
+not imported yet, and a time zone has other rules.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import struct
+import sys
+import zoneinfo
 from collections import Counter, OrderedDict, defaultdict
+from copy import deepcopy
 from dataclasses import dataclass, field
+from datetime import datetime
 from decimal import Decimal
 from enum import StrEnum
 from http import HTTPStatus
+from importlib import import_module
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, TypedDict
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -22,6 +31,7 @@ from hypothesis import strategies as st
 
 from checked_raft import StorageError, command, restore
 from checked_raft.testing import Simulation
+from impl.embedding.member.base_state_machine import Digest
 
 
 @dataclass(eq=False)
@@ -89,6 +99,40 @@ class Unset:
 
 
 UNSET = Unset()
+LATE = f"{__package__}.late_import"
+
+
+@dataclass
+class Change:
+    """It has a sentinel in each kind of place."""
+
+    city: str | Unset = UNSET
+    pair: tuple[int, str | Unset] = (0, "")
+    by_city: dict[str | Unset, list[str | Unset]] = field(default_factory=dict)
+
+
+class Patch(msgspec.Struct):
+    """msgspec decodes it, and knows no sentinel."""
+
+    city: str | Unset
+
+
+@dataclass
+class Task:
+    """As a tree, a few dozen of these have gigabytes."""
+
+    text: str
+    needs: list[Task | Order | list[str]]
+
+
+CHANGES = {
+    "the sentinel": lambda: UNSET,
+    "its twin": Unset,
+    "in a field": Change,
+    "in a tuple, beside its twin": lambda: Change(Unset(), (1, UNSET)),
+    "in a dict": lambda: Change("Rome", by_city={UNSET: [UNSET, Unset(), UNSET]}),
+    "in a Struct": lambda: Patch(UNSET),
+}
 DEFAULTS = {"tags": []}
 
 HOLDERS = {
@@ -119,6 +163,11 @@ OF_ANOTHER_CLASS = {
     "a NamedTuple for a tuple": ("plain_pairs", lambda: Pair([], 2)),
     "the sentinel": ("cities", lambda: UNSET),
     "its twin": ("cities", Unset),
+    "an enum that is imported late": ("words", lambda: import_module(LATE).State.PAID),
+    "a time with a zone": (
+        "times",
+        lambda: datetime(2030, 12, 1, tzinfo=zoneinfo.ZoneInfo("Coast")),
+    ),
 }
 
 
@@ -146,6 +195,9 @@ class World:
     amounts: list[Decimal] = field(default_factory=list)
     numbers: list[int] = field(default_factory=list)
     cities: list[str | Unset] = field(default_factory=list)
+    changes: list[Change | Patch | Unset] = field(default_factory=list)
+    times: list[datetime] = field(default_factory=list)
+    tasks: list[Task] = field(default_factory=list)
 
     def _tags(self, number):
         return [[], self.flat, *self.lists][number % (2 + len(self.lists))]
@@ -188,6 +240,19 @@ class World:
         return describe(self)
 
     @command
+    def echo(self, change: Change | Patch | Unset) -> tuple[str, Change | Patch | Unset]:
+        self.changes.append(change)
+        return describe(self), change
+
+    @command
+    def plan(self, number: int) -> str:
+        """Add tasks, each of which refers to the two before it, and to what other fields hold."""
+        for _ in range(2 if len(self.tasks) > 8 else 8):
+            needs = [*self.tasks[-2:], *self.orders[:1], self._tags(number)]
+            self.tasks.append(Task("x" * 5000 if not self.tasks else "", needs))
+        return describe(self)
+
+    @command
     def omit_constant(self, city: str | Unset = UNSET, fee: Decimal = 0, number: int = 0) -> str:
         self.cities.append(city)
         self.amounts.append(fee)
@@ -206,8 +271,10 @@ def describe(state) -> str:
             return "UNSET"
         if dataclasses.is_dataclass(value):
             parts = [*vars(value).values()]
-        elif isinstance(value, dict | list | tuple | Struct):
-            parts = [value.tags] if isinstance(value, Struct) else [*value]
+        elif isinstance(value, msgspec.Struct):
+            parts = [*msgspec.structs.astuple(value)]
+        elif isinstance(value, dict | list | tuple):
+            parts = [*value]
             parts += value.values() if isinstance(value, dict) else ()
         else:
             return repr(value)
@@ -229,6 +296,8 @@ CALLS = st.one_of(
     st.tuples(
         st.just("convert"), st.fixed_dictionaries({"what": st.sampled_from([*OF_ANOTHER_CLASS])})
     ),
+    st.sampled_from([*CHANGES.values()]).map(lambda make: ("echo", {"change": make()})),
+    st.tuples(st.just("plan"), st.fixed_dictionaries({"number": NUMBERS})),
     st.sampled_from(
         [
             ("omit_mutable", {}),
@@ -257,7 +326,28 @@ def saves(cluster, member, work, plain) -> bool:
     return False
 
 
-def happen(event, cluster, members, plain) -> None:
+def write_zone(rule) -> None:
+    """Write a TZif file that has no transitions, only a rule."""
+    block = b"TZif2" + bytes(15) + struct.pack(">6llBB", 0, 0, 0, 0, 1, 4, 0, 0, 0) + b"ABC\0"
+    Path(zoneinfo.TZPATH[0], "Coast").write_bytes(2 * block + f"\n{rule}\n".encode())
+    zoneinfo.ZoneInfo.clear_cache()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _own_zones(tmp_path_factory):
+    before = zoneinfo.TZPATH
+    zoneinfo.reset_tzpath([tmp_path_factory.mktemp("zones")])
+    yield
+    zoneinfo.reset_tzpath(before)
+
+
+def begin_new_process(number) -> None:
+    write_zone(f"ABC{1 + number}")
+    if module := sys.modules.pop(LATE, None):
+        module.State.__qualname__ = "Forgotten"  # the plain object still has members of it
+
+
+def happen(event, cluster, members, plain, number) -> None:
     if event == "restored backup":
         with TemporaryDirectory() as folder:
             if not saves(cluster, 1, lambda own: own.backup(f"{folder}/file"), plain):
@@ -274,11 +364,12 @@ def happen(event, cluster, members, plain) -> None:
             saves(cluster, member, lambda own: own.compact(), plain)
         for member in members:
             (cluster.stop if event == "graceful restart" else cluster.crash)(member)
+    begin_new_process(number)
     for member in members:
         cluster.start(member)
 
 
-def outcome_of(cluster, name, arguments) -> str:
+def outcome_of(cluster, name, arguments):
     try:
         return cluster.call(getattr(World, name), **arguments)
     except TypeError as error:
@@ -287,15 +378,35 @@ def outcome_of(cluster, name, arguments) -> str:
 
 def run(size, rounds) -> None:
     plain, members = World(), range(1, size + 1)
-    with Simulation(World, size, strict=False, snapshot_entries=1000) as cluster:
-        for calls, event in rounds:
+    begin_new_process(0)
+    with (
+        patch("impl.embedding.codec.repeats.COPIED_BYTES", 0),
+        Simulation(World, size, strict=False, snapshot_entries=1000) as cluster,
+    ):
+        for number, (calls, event) in enumerate(rounds, 1):
             for name, arguments in calls:
                 outcome = outcome_of(cluster, name, arguments)
-                is_refused = name == "omit_mutable" and "pass tags" in outcome
-                assert is_refused or outcome == getattr(plain, name)(**arguments)
-            happen(event, cluster, members, plain)
+                if not (name == "omit_mutable" and "pass tags" in outcome):
+                    expected = getattr(plain, name)(**plain_copy(arguments))
+                    assert describe(outcome) == describe(expected)
+            before = digest_of(cluster)
+            assert before.size < 20 * len(describe(plain))
+            happen(event, cluster, members, plain, number)
             for member in members:
                 assert cluster.run(member, lambda own: own.read(describe)) == describe(plain)
+            assert describe(cluster.read(lambda world: world.changes)) == describe(plain.changes)
+            after = digest_of(cluster).checksums
+            assert before.checksums | after == after | before.checksums  # where both have a part
+
+
+def digest_of(cluster) -> Digest:
+    cluster.run(1, lambda own: own.read(id))
+    sum(cluster._nodes[1].host._object.measure(digest := Digest()))
+    return digest
+
+
+def plain_copy(arguments):
+    return deepcopy(arguments, {id(UNSET): UNSET})
 
 
 @pytest.mark.slow
@@ -334,6 +445,17 @@ def test_a_shared_bytearray_stays_one_object() -> None:
 @pytest.mark.parametrize("what", OF_ANOTHER_CLASS)
 def test_each_stored_value_keeps_its_class(what) -> None:
     run(1, [([("convert", {"what": what})], "snapshots")])
+
+
+@pytest.mark.parametrize("event", ["snapshots", "kill"])
+def test_a_sentinel_stays_itself_in_arguments_results_and_reads(event) -> None:
+    run(1, [([("echo", {"change": make()}) for make in CHANGES.values()], event)])
+
+
+def test_an_object_in_many_places_is_counted_and_stored_once() -> None:
+    calls = [("store", {"name": name, "number": 0}) for name in ("lists", "orders")]
+    calls += 3 * [("plan", {"number": 2})]
+    run(1, [(calls, "snapshots"), ([("change", {"name": "", "number": 2})], "snapshots")])
 
 
 def test_a_field_that_blocks_compaction_is_named_with_the_remedy() -> None:
