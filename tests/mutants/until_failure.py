@@ -1,7 +1,7 @@
 """Run a state machine's examples until one fails, unshrunk: ``MACHINE SEED EXAMPLES SECONDS``.
 
 The machine "store" runs those of ``python -m impl.testing --seed SEED``. The machine "library" is
-the generated test of an example's object.
+``LibraryMachine``.
 """
 
 from __future__ import annotations
@@ -21,10 +21,9 @@ HANG_S = 60
 
 
 def library_machine() -> type[RuleBasedStateMachine]:
-    from checked_raft.testing import state_machine
-    from examples.embedding.web_service import Inventory, OutOfStock
+    from tests.support.library.machine import LibraryMachine
 
-    return state_machine(Inventory, raises=(OutOfStock, ValueError))
+    return LibraryMachine
 
 
 def end(outcome: str, detail: str) -> None:

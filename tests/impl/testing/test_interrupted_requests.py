@@ -7,10 +7,10 @@ import inspect
 import pytest
 
 from checked_raft import ChangeRefused, OutcomeUnknown, Replica, Replicated
-from impl.testing.objects.interruptions.cases import check_case, first_pass
-from impl.testing.objects.interruptions.programs import PROGRAMS
 from impl.testing.observation.outcomes import CALL, CHANGE, OUTCOMES
 from tests.support.doc_runner import ROOT
+from tests.support.library.interruptions.cases import check_case, first_pass
+from tests.support.library.interruptions.programs import PROGRAMS
 
 
 @pytest.mark.slow

@@ -30,8 +30,6 @@ from impl.testing.faults.failing_calls import FailingCalls
 from impl.testing.faults.points import Point, Points
 from impl.testing.monitors.deadlines import DeadlineMonitor
 from impl.testing.monitors.recursion import limit_recursion
-from impl.testing.objects import second_use
-from impl.testing.objects.call_history import CallHistory, UserCall
 from impl.testing.objects.kept_results import KeptResults
 from impl.testing.objects.misuse_detection import StrictMachine
 from impl.testing.objects.plain_objects import PlainObject
@@ -44,6 +42,8 @@ from impl.testing.simulator.clusters import RECOVERY_S, Cluster, agree
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.small_limits import ExampleLimits
 from impl.testing.workloads.lock_users import LockUsers
+from tests.support.library import second_use
+from tests.support.library.call_history import CallHistory, UserCall
 
 Read = tuple[int, object]
 """The last log index that a read has seen, and its result."""

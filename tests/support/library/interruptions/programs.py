@@ -18,12 +18,12 @@ from impl.locks import Lease
 from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.checks.slow_leader import check_served_under_load
 from impl.testing.faults.catalog import Nemesis, reset_links_of
-from impl.testing.objects.interruptions.journals import Process
-from impl.testing.objects.interruptions.requests import Requests
 from impl.testing.observation.outcomes import CALL, CHANGE
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S
 from spec.properties.base import Step
+from tests.support.library.interruptions.journals import Process
+from tests.support.library.interruptions.requests import Requests
 
 
 async def calls(run: Requests) -> None:

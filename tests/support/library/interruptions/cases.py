@@ -12,13 +12,13 @@ from typing import Any
 
 from impl.embedding.replicated import DEFAULTS
 from impl.testing.monitors.every_run import simulate
-from impl.testing.objects.interruptions.journals import JournalMachine, Journals
-from impl.testing.objects.interruptions.programs import PROGRAMS, Program
-from impl.testing.objects.interruptions.requests import Requests
-from impl.testing.objects.interruptions.timing import FAULTS, REQUEST_TIMEOUT_S
-from impl.testing.objects.interruptions.timing import Case as Case
 from impl.testing.simulator.clusters import Cluster, ReplicaCluster
 from impl.testing.simulator.simulation import Simulation
+from tests.support.library.interruptions.journals import JournalMachine, Journals
+from tests.support.library.interruptions.programs import PROGRAMS, Program
+from tests.support.library.interruptions.requests import Requests
+from tests.support.library.interruptions.timing import FAULTS, REQUEST_TIMEOUT_S
+from tests.support.library.interruptions.timing import Case as Case
 
 SETTINGS = {
     "election_timeout_min": str(DEFAULTS["election_timeout_min"]),

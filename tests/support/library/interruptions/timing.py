@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 from impl.consensus.transport.wire import Forward
 from impl.testing.faults.catalog import Nemesis
-from impl.testing.objects.interruptions.journals import Process
 from impl.testing.simulator.clusters import Cluster
 from spec.properties.base import Step
+from tests.support.library.interruptions.journals import Process
 
 REQUEST_TIMEOUT_S = 10
 FAULTS = (
