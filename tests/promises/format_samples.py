@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 import msgspec
+from msgspec import Raw
 
 from impl.consensus.backup import saved_snapshots
 from impl.consensus.config.address import Address
@@ -18,11 +19,12 @@ from impl.consensus.node.requests.writes import command_of
 from impl.consensus.storage import journal
 from impl.consensus.trace_recording import RECORD, Beginning, Ended, Happened
 from impl.consensus.transport import wire
+from impl.embedding.classes.commands import WithConstants
 from impl.embedding.classes.schema import Schema
 from impl.embedding.codec.descriptions import Node
+from impl.embedding.codec.identities import Identities
 from impl.embedding.objects import object_snapshots
 from impl.embedding.objects.dataclass_state_machine import Batch
-from impl.embedding.objects.identities import Identities
 from impl.embedding.objects.internal_state import Coordination, Grant, Waiter
 from impl.machine import Failure, decode_result, encode_result
 from impl.store.data import preconditions, revisions, store
@@ -300,12 +302,31 @@ COORDINATION = Coordination(
 HEAD = object_snapshots.Head(
     1, (2, SESSIONS), COORDINATION, ["total"], {3: {4: [b"reply"]}}, "types", ("version", 5, 6)
 )
-TYPE = Node("a", "b", ["c"], ("d",), {"e": 1}, ["f"], {"g": "h"}, {"i": 2}, ["j"], ["k"], ["l"])
+TYPE = Node(
+    kind="a",
+    name="b",
+    wire=["c"],
+    required=("d",),
+    children={"e": 1},
+    values=["f"],
+    stored_as={"g": "h"},
+    constants={"i": 2},
+    zoned={"j": 3},
+    bases=["k"],
+    tagged=["l"],
+    shape=4,
+    accepted=["m"],
+)
+PLACES = Identities(
+    [0], ["field"], [2], [1], {3: "NAME"}, {"builtins int": [4]}, {"a": [Raw(b"\x90")]}
+)
 
 
 def snapshot_of(replicated: object) -> bytes:
     head = object_snapshots.Head(1, (2, []), Coordination())
-    return b"".join(object_snapshots.write(Schema(type(replicated)), replicated, head))
+    return b"".join(
+        object_snapshots.write(Schema(type(replicated)), replicated, head, 1 << 16, may_refer=True)
+    )
 
 
 def values_of_every_type() -> bytes:
@@ -323,7 +344,8 @@ def values_of_every_type() -> bytes:
 
 LIBRARY = (
     msgpack(HEAD),
-    msgpack(Identities([0], ["field"], [2], [1], {3: "module:NAME"}, {"builtins:int": [4]})),
+    msgpack(PLACES),
+    msgpack(WithConstants(-1, b"arguments")),
     msgpack(Batch(1, 2, 3, [("add", -1, b"arguments")], True)),
     json(TYPE),
     json(CHECKSUM),

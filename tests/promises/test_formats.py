@@ -24,6 +24,8 @@ SAMPLED = {type(record) for record in RECORDS}
 WITHIN_ONE_NODE = {
     "impl.consensus.node.requests.pending",
     "impl.consensus.sessions._Session",
+    "impl.embedding.codec.base.Packing",
+    "impl.embedding.codec.repeats.TreePacking",
     "impl.store.redis.command_actions",
     "impl.store.redis.replies",
     "impl.store.redis.scripts.messages.Answer",

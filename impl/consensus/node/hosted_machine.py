@@ -28,7 +28,7 @@ class HostedMachine(StateMachine, Protocol):
 
     @property
     def needs_correction(self) -> bool:
-        """Whether only a command can make a snapshot possible. Its host then limits the log."""
+        """Whether only a command can make a snapshot possible. Its host refuses the others."""
         return False
 
     @property

@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import sys
 from annotationlib import Format, call_annotate_function, get_annotations
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from types import CellType, FunctionType
 from typing import Any, get_type_hints
 
@@ -37,8 +37,13 @@ def annotations_of(owner: Any) -> dict[str, Any]:
     return found | call_annotate_function(again, Format.FORWARDREF)
 
 
-def type_of(owner: Any, name: str, *, include_extras: bool = False) -> Any:
-    """Return the type of one field, parameter or result. Raises ``TypeError``."""
+def type_of(
+    owner: Any, name: str, variables: Sequence[Any] = (), *, include_extras: bool = False
+) -> Any:
+    """Return the type of one field, parameter or result. Raises ``TypeError``.
+
+    A text may name the type ``variables`` of the class around a method.
+    """
     if isinstance(owner, type):
         # As in ``get_type_hints``, a name in quotes is sought in the module before the class.
         module = getattr(sys.modules.get(owner.__module__), "__dict__", {})
@@ -46,7 +51,9 @@ def type_of(owner: Any, name: str, *, include_extras: bool = False) -> Any:
     else:
         outer = inner = inspect.unwrap(owner).__globals__
     alone = {"__annotations__": {name: annotations_of(owner)[name]}}
-    holder = type("Holder", (), alone | {"__type_params__": owner.__type_params__})
+    # Of two with one name, the last counts.
+    in_scope = *reversed(variables), *owner.__type_params__
+    holder = type("Holder", (), alone | {"__type_params__": in_scope})
     try:
         return get_type_hints(holder, outer, inner, include_extras)[name]
     except NameError as error:

@@ -1,61 +1,115 @@
 """Constants: the unchangeable objects that a program has a name for, such as ``UNSET = Unset()``.
 
 A command may compare them with ``is``. So data has their name beside their value, and a reader
-takes its own object of that name.
+takes its own object of that name. A name is bare if the value's class or the module of that has
+it, and otherwise ``MODULE PATH``.
 """
 
 from __future__ import annotations
 
 import builtins
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from copy import copy
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
-from functools import lru_cache, reduce
-from typing import NamedTuple
+from functools import lru_cache
+from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from msgspec import Struct
 
+from impl.embedding.codec import namespaces
+from impl.embedding.codec.base import Unreadable
 from impl.embedding.codec.comparison import attributes_of, fields_of, is_identical
+from impl.embedding.codec.namespaces import SCRIPT, Binding
 
 SCALARS = type(None), int, float, str, bytes, Decimal, UUID, date, time, timedelta, Enum
 
 
 class Constant(NamedTuple):
-    """The name is bare if the value's class or its module has it, or else ``MODULE PATH``."""
+    """An object with its name."""
 
     name: str
     value: object
 
 
-Constants = dict[int, Constant]
-"""By the ``id`` of the value."""
+class Constants(dict[type, dict[int, Constant]]):
+    """The constants that the code of a replicated class can see: by class, and then by ``id``."""
+
+    def __init__(self, home: type = object) -> None:
+        self._homes = home.__mro__[:-1]
+        self._watched: list[Mapping[str, Any]] = []
+        """Where a name may still be added, apart from the modules that are yet to be imported."""
+        self._size = 0
+
+    def current(self) -> Self:
+        """Return this table, after forgetting it if the program has gained a name meanwhile."""
+        if self._measure() != self._size:
+            self.clear()
+            self._watched = []
+            self._size = self._measure()
+        return self
+
+    def _measure(self) -> int:
+        return len(sys.modules) + sum(map(len, self._watched))
+
+    def __missing__(self, kind: type) -> dict[int, Constant]:
+        found: dict[int, Constant] = {}
+        if may_have_constants(kind):
+            near = [*dict.fromkeys(each.__module__ for each in (*self._homes, kind))]
+            self._watch([vars(kind), *map(namespaces.of_module, near), *namespaces.unfinished()])
+            bindings = [*_bindings(kind, near, self._homes)]
+            for binding in sorted(bindings, key=lambda each: self._is_in_script(each, near)):
+                if id(binding.value) not in found and is_constant(binding.value):
+                    module = SCRIPT if self._is_in_script(binding, near) else binding.module
+                    name = f"{module} {binding.path}".lstrip()
+                    found[id(binding.value)] = Constant(name, binding.value)
+        self[kind] = found
+        return found
+
+    def _watch(self, scopes: Iterable[Mapping[str, Any]]) -> None:
+        for scope in scopes:
+            if not any(scope is each for each in self._watched):
+                self._watched.append(scope)
+                self._size += len(scope)
+
+    def _is_in_script(self, binding: Binding, near: list[str]) -> bool:
+        """Return whether a module uses the replicated class, rather than the other way round.
+
+        A reader must not import such a module, since it may start a member.
+        """
+        if binding.module in ("", *near):
+            return binding.module == SCRIPT
+        homes = {
+            id(each) for home in self._homes for each in (home, sys.modules.get(home.__module__))
+        }
+        values = [*namespaces.of_module(binding.module).values()]
+        return binding.module == SCRIPT or not (homes - {id(None)}).isdisjoint(map(id, values))
 
 
-def constants_of(kinds: Collection[type], home: type = object) -> Constants:
-    """Find the constants of some classes, in them, in the class ``home``, and in their modules."""
-    found: Constants = {}
-    for prefix, owner, wanted in _owners(kinds, home):
-        for name, value in dict(getattr(owner, "__dict__", {})).items():
-            if type(value) in wanted and id(value) not in found and is_constant(value):
-                found[id(value)] = Constant(prefix + name, value)
-    return found
+def may_have_constants(kind: type) -> bool:
+    """Return whether a class is a record that refuses assignments, or has no field to assign."""
+    if (fields := fields_of(kind)) is None:
+        return False
+    if issubclass(kind, Struct):
+        return not fields or kind.__struct_config__.frozen
+    return not fields or any("__setattr__" in vars(base) for base in kind.__mro__[:-1])
 
 
-def _owners(kinds: Collection[type], home: type) -> Iterator[tuple[str, object, Collection[type]]]:
-    """Yield where to look. The first name counts, so those of a script come last."""
-    for kind in kinds:
-        yield "", sys.modules.get(kind.__module__), (kind,)
-        yield "", kind, (kind,)
-    bases = home.__mro__[:-1] if kinds else ()
-    modules = dict.fromkeys(kind.__module__ for kind in (*bases, *kinds))
-    for module in sorted(modules, key="__main__".__eq__):
-        yield f"{module} ", sys.modules.get(module), kinds
-    for base in bases:
-        yield f"{base.__module__} {base.__qualname__}.", base, kinds
+def _bindings(kind: type, modules: Iterable[str], classes: Iterable[type]) -> Iterator[Binding]:
+    """Yield the names of the instances of a class, the nearest first.
+
+    In the given modules and classes any name counts, and elsewhere one in capitals.
+    """
+    for scope in namespaces.of_module(kind.__module__), vars(kind):
+        yield from (Binding("", name, v) for name, v in [*scope.items()] if type(v) is kind)
+    near = [binding for module in modules for binding in namespaces.in_module(module)]
+    near += [binding for each in classes for binding in namespaces.in_class(each)]
+    yield from (binding for binding in near if type(binding.value) is kind)
+    yield from namespaces.in_capitals(kind)
 
 
 def constant_for(value: object, name: str) -> object:
@@ -66,25 +120,41 @@ def constant_for(value: object, name: str) -> object:
     """
     kind: type = type(value)
     try:
-        candidates = [_named(kind, name)]
+        candidates = _named(kind, name, len(sys.modules))
     except LookupError:
-        is_renamed = name.rpartition(" ")[2].isupper()
-        candidates = [each.value for each in constants_of([kind]).values() if is_renamed]
+        is_renamed = namespaces.is_in_capitals(name.partition(" ")[2] or name)
+        candidates = [each.value for each in Constants()[kind].values()] if is_renamed else []
     for constant in candidates:
-        pairs = ((getattr(value, n), getattr(constant, n)) for n in fields_of(kind) or ())
-        if all(is_identical(*pair) for pair in pairs):
+        if all(
+            is_identical(getattr(value, n), getattr(constant, n)) for n in fields_of(kind) or ()
+        ):
             return constant
     return value
 
 
 @lru_cache(1024)
-def _named(kind: type, name: str) -> object:
-    module, _, path = name.rpartition(" ")
-    for owner in [sys.modules.get(module)] if module else [kind, sys.modules.get(kind.__module__)]:
-        found = reduce(lambda outer, step: getattr(outer, step, None), path.split("."), owner)
-        if type(found) is kind and is_constant(found):
-            return found
-    raise LookupError(name)
+def _named(kind: type, name: str, _loaded_modules: int) -> list[object]:
+    """Return the constants of a name. Raises ``LookupError``, which is not cached."""
+    module, _, path = name.partition(" ") if " " in name else ("", "", name)
+    found = _bound_to(kind, module, path)
+    if not found and module and namespaces.is_in_capitals(path):
+        namespaces.load(module)  # a command may import it only when it runs
+        found = _bound_to(kind, module, path)
+    if not found:
+        raise LookupError(name)
+    return found
+
+
+def _bound_to(kind: type, module: str, path: str) -> list[object]:
+    classes = []
+    if "<locals>" in path:
+        with suppress(Unreadable):
+            classes = [namespaces.loaded_class(module, path.rpartition(".")[0], object)]
+    bindings = _bindings(kind, [module, SCRIPT], classes)
+    alike = [each for each in bindings if each.path == path and is_constant(each.value)]
+    exact = [each.value for each in alike if each.module == module]
+    # One member's script may be a module of another, which imports it.
+    return exact or [each.value for each in alike if SCRIPT in (module, each.module)]
 
 
 def is_constant(value: object) -> bool:

@@ -37,6 +37,13 @@ class Array(Container):
         self.name = f"{self.kind}[{item.name}{', ...' if kind is tuple else ''}]"
         self.item, self.children = item, {"item": item}
 
+    def convert(self, value: Any, packing: Packing) -> Any:
+        """Also take a tuple for a list, as a command stores it for ``tags: list[str] = ()``."""
+        if packing.keeps_tuples and type(value) is tuple:
+            packing.converted |= {tuple}
+            return list(value)
+        return super().convert(value, packing)
+
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if packing.repeats and (known := packing.repeats.meet(self, value, packing, levels)):
             return known

@@ -1,7 +1,7 @@
 """What a snapshot keeps of an object besides its values, which the codec encodes as a tree.
 
 * An object that is in several places is one object after a restore.
-* A constant, such as ``UNSET = Unset()``, is that object again. Calls and results keep this too.
+* A constant, such as ``UNSET = Unset()``, is that object again.
 * A value that the codec converts, such as an ``int`` in a ``Decimal`` field, gets its class back.
 
 A *place* is a part of the value at an earlier place: a field by its name, or an item by its
@@ -10,31 +10,24 @@ position, which is negative for the key of a dict. Place 0 is the object itself.
 
 from __future__ import annotations
 
-import sys
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum, EnumType
-from functools import cache
-from importlib import import_module
 from itertools import chain, compress, count, islice, repeat
 from operator import attrgetter, is_, ne, neg, not_
-from threading import Thread
 from typing import Any
 
 import msgspec
 
-from impl.embedding.codec.base import Codec, Unreadable
-from impl.embedding.codec.comparison import fields_of
-from impl.embedding.codec.constants import Constants, constant_for, constants_of
-from impl.embedding.codec.descriptions import codecs_in
-from impl.embedding.codec.exceptions import loaded_class
+from impl.embedding.codec.base import Unreadable
+from impl.embedding.codec.comparison import fields_of, has_parts, parts_of
+from impl.embedding.codec.constants import Constant, constant_for
+from impl.embedding.codec.namespaces import load, loaded_class
 
 Step = int | str
 STEP_PARTS = 10_000
 """How many parts are handled between two pauses."""
-IMPORT_S = 10.0
-"""How long a restore waits for the import of a module that the snapshot names."""
 MISSING: Any = object()
 """The value at a place that this version of the class lacks."""
 
@@ -66,36 +59,22 @@ def can_keep(kind: type) -> bool:
 # --- Finding ------------------------------------------------------------------------------------
 
 
-def constants_for(roots: Iterable[Codec], home: type) -> Constants:
-    """Return the constants that values of some types can hold."""
-    kinds = (kind for codec in codecs_in(roots) for kind in (*codec.classes, *codec.inner_classes))
-    return constants_of(dict.fromkeys(k for k in kinds if fields_of(k) is not None), home)
-
-
-def constants_in(whole: object, constants: Constants) -> Identities | None:
-    """Return where arguments or a result have constants, if they do. These are copied as trees."""
+def constants_in(
+    whole: object, constants: Mapping[type, Mapping[int, tuple[str, object]]]
+) -> Identities | None:
+    """Return where a value that is copied as a tree has constants, if it does."""
     values: list[Any] = [[whole]]  # in a list, since it may be a constant itself
     found = Identities()
     for place, value in enumerate(values):  # the list grows meanwhile
-        if id(value) in constants:
-            found.constants[place] = constants[id(value)].name
-            continue
-        for step, part in _parts_of(value):
+        if constant := constants[type(value)].get(id(value)):
+            found.constants[place] = constant[0]
+        for step, part in parts_of(value):
             kind: type = type(part)
-            if _has_parts(kind):
+            if has_parts(kind):
                 values.append(part)
                 found.owners.append(place)
                 found.steps.append(step)
     return found if found.constants else None
-
-
-def _parts_of(value: Any) -> Iterable[tuple[Step, Any]]:
-    kind: type = type(value)
-    if (names := fields_of(kind)) is not None:
-        return [(name, getattr(value, name)) for name in names]
-    if isinstance(value, dict):
-        return chain(enumerate(value.values()), enumerate(value, -len(value)))
-    return enumerate(value)
 
 
 class Search:
@@ -106,7 +85,7 @@ class Search:
     """
 
     def __init__(
-        self, flat: Collection[str], converted: Collection[type], constants: Constants
+        self, flat: Collection[str], converted: Collection[type], constants: Mapping[int, Constant]
     ) -> None:
         """Skip the items of the ``flat`` fields, and note the values of ``converted`` classes."""
         self._flat, self._converted, self._constants = flat, converted, constants
@@ -148,7 +127,7 @@ class Search:
             self._noted.classes.setdefault(_name_of(kind), []).extend(batch)
         if kind is bytearray:  # it can be shared, but has no parts
             self._first_of(batch)
-        if not _has_parts(kind):
+        if not has_parts(kind):
             return
         # A tuple cannot change, and a restore may have to build it again: only its items count.
         places = batch if issubclass(kind, tuple) else self._first_of(batch)
@@ -202,7 +181,7 @@ class Search:
         """Return the classes of those values that need a place."""
         kinds = dict.fromkeys(map(type, values))
         noted = {bytearray, *self._converted}
-        return [kind for kind in kinds if _has_parts(kind) or kind in noted]
+        return [kind for kind in kinds if has_parts(kind) or kind in noted]
 
     def _add(self, values: list[Any], owners: Iterable[int], steps: Iterable[Step]) -> None:
         """Give places to the values that need one, class by class."""
@@ -246,12 +225,6 @@ class Search:
         return fields
 
 
-@cache
-def _has_parts(kind: type) -> bool:
-    is_container = issubclass(kind, list | tuple | dict) and not issubclass(kind, Enum)
-    return is_container or fields_of(kind) is not None
-
-
 def _name_of(kind: type) -> str:
     return f"{kind.__module__} {kind.__qualname__}"
 
@@ -259,20 +232,11 @@ def _name_of(kind: type) -> str:
 def _class_named(name: str) -> type | None:
     """Find a class, also if the program imports its module only when a command needs it."""
     module, qualified = name.split()
-    if module not in sys.modules:
-        # The import waits for ever if it needs a module that is itself waiting for this start.
-        importing = Thread(target=_import, args=[module], daemon=True)
-        importing.start()
-        importing.join(IMPORT_S)
+    load(module)
     for base in (object,) if module == "builtins" else (Enum, tuple):
         with suppress(Unreadable):
             return loaded_class(module, qualified, base)
     return None
-
-
-def _import(module: str) -> None:
-    with suppress(ImportError):
-        import_module(module)
 
 
 # --- Restoring ----------------------------------------------------------------------------------
@@ -363,6 +327,8 @@ def _recast(value: Any, kind: Any) -> Any:
     """Return the equal value of another class; ``MISSING`` if that class has none any more."""
     if kind is type(value):
         return value
+    if kind is tuple and type(value) is list:
+        return tuple(value)
     with suppress(TypeError, ValueError):
         if issubclass(kind, tuple):
             is_complete = len(getattr(kind, "_fields", value)) == len(value)
@@ -371,7 +337,6 @@ def _recast(value: Any, kind: Any) -> Any:
             own = kind(value.value if isinstance(value, Enum) else value)
         if own == value or (own != own and value != value):  # NaN is unequal to itself
             return own
-    members: Iterable[Enum] = (
-        kind if isinstance(kind, EnumType) else ()
-    )  # one may equal more than its ``value``
+    # A member may equal more than its ``value``.
+    members: Iterable[Enum] = kind if isinstance(kind, EnumType) else ()
     return next((member for member in members if member == value), MISSING)

@@ -14,7 +14,7 @@ from msgspec.msgpack import Decoder, decode, encode
 from impl.consensus.sessions import Packed
 from impl.embedding.classes.schema import Schema
 from impl.embedding.codec.base import Packing, Unreadable
-from impl.embedding.codec.identities import Identities, Restoration, Search, can_keep, constants_for
+from impl.embedding.codec.identities import Identities, Restoration, Search, can_keep
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.codec.repeats import parse_field
@@ -97,8 +97,7 @@ def _identities(
 ) -> Iterator[bytes]:
     converted = frozenset[type]().union(*(packing.converted for packing in packings.values()))
     flat = [name for name in schema.flat_fields if not packings[name].converted]
-    constants = constants_for(schema.fields.values(), schema.kind)  # also those since the start
-    search = Search(flat, converted, constants)
+    search = Search(flat, converted, schema.stored_constants(is_fresh=True))
     for _ in search.run(state):
         yield PAUSE
     for name in sorted(search.shared_below_own_code()):
