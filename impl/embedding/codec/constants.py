@@ -27,6 +27,7 @@ from impl.embedding.codec.comparison import attributes_of, fields_of, is_identic
 from impl.embedding.codec.namespaces import SCRIPT, Binding
 
 SCALARS = type(None), int, float, str, bytes, Decimal, UUID, date, time, timedelta, Enum
+LIBRARY = "impl.embedding."
 
 
 class Constant(NamedTuple):
@@ -83,11 +84,15 @@ class Constants(dict[type, dict[int, Constant]]):
         """
         if binding.module in ("", *near):
             return binding.module == SCRIPT
-        homes = {
-            id(each) for home in self._homes for each in (home, sys.modules.get(home.__module__))
-        }
         values = [*namespaces.of_module(binding.module).values()]
-        return binding.module == SCRIPT or not (homes - {id(None)}).isdisjoint(map(id, values))
+        return binding.module == SCRIPT or any(map(self._can_start_member, values))
+
+    def _can_start_member(self, value: object) -> bool:
+        """Return whether a global is the replicated class, the library, or a member."""
+        kind: Any = value if issubclass(type(value), type) else type(value)
+        is_home = any(value is home for home in self._homes)
+        is_library = value is sys.modules.get("checked_raft", self)
+        return is_home or is_library or str(vars(kind).get("__module__")).startswith(LIBRARY)
 
 
 def may_have_constants(kind: type) -> bool:

@@ -45,10 +45,10 @@ class Struct(msgspec.Struct):
     text: str = TEXT
 
 
-def holding(hint, value=None, **constants):
+def holding(hint, value=None, empty=list, **constants):
     def put(self) -> None: ...
 
-    items = "items", hint, field(default_factory=list)
+    items = "items", hint, field(default_factory=empty)
     namespace = {"put": command(put), "__module__": __name__, **constants}
     machine = ObjectMachine(Schema(make_dataclass("Shop", [items], namespace=namespace)))
     machine.state.items = value
@@ -162,6 +162,9 @@ class Site:
         self.votes = Counter()
 
     @command(shrinks=True)
+    def tidy(self, padding: bytes) -> None: ...
+
+    @command(shrinks=True)
     def correct(self) -> None:
         self.votes = dict(self.votes)
 
@@ -180,3 +183,18 @@ def test_a_full_log_accepts_the_correction_also_after_a_restart(size, monkeypatc
             cluster.start(member)
         cluster.call(Site.correct)
         cluster.call(Site.spoil, b"")
+
+
+@pytest.mark.slow
+def test_calls_that_correct_nothing_cannot_fill_the_disk(monkeypatch):
+    monkeypatch.setattr(Compaction, "_max_bytes", 50_000)
+    with Simulation(Site, 1, strict=False) as cluster:
+        cluster.call(Site.spoil, b"")
+        with pytest.raises(Unavailable):  # noqa: PT012
+            for _ in range(15):
+                cluster.call(Site.tidy, bytes(10_000))
+                cluster.wait(0.5)
+        cluster.crash(1)
+        cluster.start(1)
+        cluster.call(Site.correct)
+        cluster.call(Site.tidy, bytes(10_000))
