@@ -63,9 +63,9 @@ class Constants(dict[type, dict[int, Constant]]):
             near = [*dict.fromkeys(each.__module__ for each in (*self._homes, kind))]
             self._watch([vars(kind), *map(namespaces.of_module, near), *namespaces.unfinished()])
             bindings = [*_bindings(kind, near, self._homes)]
-            for binding in sorted(bindings, key=lambda each: self._is_in_script(each, near)):
+            for binding in sorted(bindings, key=lambda each: _is_in_script(each, near)):
                 if id(binding.value) not in found and is_constant(binding.value):
-                    module = SCRIPT if self._is_in_script(binding, near) else binding.module
+                    module = SCRIPT if _is_in_script(binding, near) else binding.module
                     name = f"{module} {binding.path}".lstrip()
                     found[id(binding.value)] = Constant(name, binding.value)
         self[kind] = found
@@ -77,22 +77,19 @@ class Constants(dict[type, dict[int, Constant]]):
                 self._watched.append(scope)
                 self._size += len(scope)
 
-    def _is_in_script(self, binding: Binding, near: list[str]) -> bool:
-        """Return whether a module uses the replicated class, rather than the other way round.
 
-        A reader must not import such a module, since it may start a member.
-        """
-        if binding.module in ("", *near):
-            return binding.module == SCRIPT
-        values = [*namespaces.of_module(binding.module).values()]
-        return binding.module == SCRIPT or any(map(self._can_start_member, values))
+def _is_in_script(binding: Binding, near: list[str]) -> bool:
+    """Return whether a reader must not import the module of a name, since it may start a member."""
+    if binding.module in ("", SCRIPT, *near):
+        return binding.module == SCRIPT
+    return any(map(_can_start_member, [*namespaces.of_module(binding.module).values()]))
 
-    def _can_start_member(self, value: object) -> bool:
-        """Return whether a global is the replicated class, the library, or a member."""
-        kind: Any = value if issubclass(type(value), type) else type(value)
-        is_home = any(value is home for home in self._homes)
-        is_library = value is sys.modules.get("checked_raft", self)
-        return is_home or is_library or str(vars(kind).get("__module__")).startswith(LIBRARY)
+
+def _can_start_member(value: object) -> bool:
+    """Return whether a global is the library, one of its classes, or an instance of one."""
+    kind = value if issubclass(type(value), type) else type(value)
+    is_library = value is not None and value is sys.modules.get("checked_raft")
+    return is_library or str(vars(kind).get("__module__")).startswith(LIBRARY)
 
 
 def may_have_constants(kind: type) -> bool:

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from dataclasses import dataclass, field
+from functools import partial
 from textwrap import dedent
 from unittest.mock import ANY, Mock
 
@@ -107,6 +108,8 @@ MAIN = """
     from shop import Marker, Shop
 
     with Blocking(Shop, member=1, members={1: sys.argv[2]}, data_dir="data") as shop:
+        if sys.argv[1] == "start":
+            sys.exit()
         if sys.argv[1] != "read":
             from markers import CLEARED
             shop.call(Shop.keep, [CLEARED, Marker()])
@@ -114,20 +117,32 @@ MAIN = """
         if sys.argv[1] == "crash":
             os._exit(0)
 """
+MARKERS = """
+    from shop import Marker, Shop  # this cycle is why the command imports it late
+    CLEARED = Marker()
+"""
+
+
+def outputs_of(folder, markers, *actions) -> list[str]:
+    for name, text in {"shop": SHOP, "main": MAIN, "markers": markers}.items():
+        (folder / f"{name}.py").write_text(dedent(text))
+    address = f"127.0.0.1:{free_port()}"
+    run = partial(subprocess.check_output, cwd=folder, env={"PYTHONPATH": ROOT}, text=True)
+    return [run([sys.executable, "main.py", action, address]) for action in actions]
 
 
 @pytest.mark.slow
 @pytest.mark.xdist_group("processes")
 @pytest.mark.parametrize("end", ["stop", "crash"])
 def test_a_start_imports_the_module_that_names_a_constant(end, tmp_path):
-    files = {"shop": SHOP, "main": MAIN, "markers": "import shop\nCLEARED = shop.Marker()"}
-    for name, text in files.items():
-        (tmp_path / f"{name}.py").write_text(dedent(text))
-    address = f"127.0.0.1:{free_port()}"
-    for action in end, "read":
-        words = [sys.executable, "main.py", action, address]
-        output = subprocess.check_output(words, cwd=tmp_path, env={"PYTHONPATH": ROOT}, text=True)
-        assert output == "[True, False]\n"
+    assert outputs_of(tmp_path, MARKERS, end, "read") == 2 * ["[True, False]\n"]
+
+
+@pytest.mark.slow
+@pytest.mark.xdist_group("processes")
+def test_a_start_imports_no_module_that_could_start_a_member(tmp_path):
+    markers = f"{MARKERS}    from checked_raft import Blocking\n    print('imported')"
+    assert outputs_of(tmp_path, markers, "stop", "start") == ["imported\n[True, False]\n", ""]
 
 
 def test_a_caller_is_warned_once_while_a_member_needs_copies(monkeypatch):
