@@ -42,8 +42,9 @@ MADE_OF_OTHERS = """
 """
 ELSEWHERE = "os.fsync fcntl.fcntl socket.getaddrinfo"
 """``filesystem`` and ``names`` have their failures."""
-NO_FAILURE = "os.close os.access os.getpid os.geteuid os.strerror os.register_at_fork"
-"""Linux releases a descriptor even if ``close`` fails, and ``access`` raises nothing."""
+NO_FAILURE = "os.close os.access os.getpid os.geteuid os.strerror os.register_at_fork os.urandom"
+"""Linux releases a descriptor even if ``close`` fails, ``access`` raises nothing, and ``urandom``
+needs no descriptor."""
 NOT_SIMULATED = "fcntl.ioctl socket.socket socket.socketpair select.poll subprocess.Popen os.dup2"
 """They need real sockets or processes. For those of scripts, the whole exchange fails instead."""
 
