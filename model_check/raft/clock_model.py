@@ -175,11 +175,13 @@ class ClockModel(Model[World, None, str, None]):
     def _elections(self, world: World) -> Steps:
         term = 1 + max(server.term for server in world.servers)
         for (i, candidate), (j, voter) in permutations(enumerate(world.servers), 2):
-            may_win = not candidate.leads and end_of(candidate.log) >= end_of(voter.log)
+            is_latest_leader = candidate.leads and candidate.term == term - 1
+            may_win = not is_latest_leader and end_of(candidate.log) >= end_of(voter.log)
             if may_win and term <= self._terms:
                 voted = world.changing(j, term=term, leads=False, prepared=None)
                 log = (*candidate.log, Entry(term))
-                yield f"n{j} elects n{i}", voted.changing(i, term=term, leads=True, log=log)
+                elected = voted.changing(i, term=term, leads=True, log=log, prepared=None)
+                yield f"n{j} elects n{i}", elected
 
     def _replication(self, world: World) -> Steps:
         for (i, leader), (j, follower) in permutations(enumerate(world.servers), 2):
