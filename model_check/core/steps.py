@@ -41,12 +41,9 @@ class Steps:
     def number(self, role: str, value: Any) -> int:
         """Intern a value. Raise ``ModelError``, naming its role, if it cannot be compared."""
         new = len(self.values)
-        try:
-            number = self.numbering.of(value)
-        except TypeError:
+        number = self.numbering.of(value)
+        if number == new:
             reject_unhashable(role, [value])
-            raise
-        if number == new and type(value) is not tuple:
             reject_incomparable(value)
         return number
 

@@ -1,65 +1,62 @@
-"""Interning by content: two values are the same only if all their parts have the same types.
+"""Two values are the same if ``pickle`` would save the same of them, with sets in any order.
 
-Python calls ``1`` and ``True`` equal, and two records of different ``NamedTuple`` classes with the
-same fields, and two mappings with their keys in another order. A model can distinguish them, so
-every cache of its values must too. This module also formats values for traces.
+So classes count, and the order of a mapping, and every attribute. ``==``, ``hash`` and ``repr`` are
+never asked: they may ignore what a step can read. An object without ``__eq__`` is the same only as
+itself. This module also formats values for traces.
 """
 
 import builtins
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Hashable, Iterable
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
-from functools import cache
-from operator import eq
+from functools import cache, cached_property
+from types import FunctionType, MappingProxyType, ModuleType
 from typing import Any
 
-from model_check.core.errors import ModelError
-
 PLAIN = frozenset({int, str, bytes, type(None)})
-"""Types whose values are the same if they are equal."""
+"""Types whose values are their own contents."""
 FROZEN_DICTS: tuple[type[Any], ...] = ()
 """``frozendict``, where Python has it."""
 if sys.version_info >= (3, 15):
     FROZEN_DICTS = (builtins.frozendict,)
 
 
+def contents(value: Any, within: tuple[int, ...] = ()) -> Hashable:
+    """Return all that a value holds now, as tuples that are equal only if the values are the same.
+
+    ``within`` has the identities of the objects around it, to which it may refer back.
+    """
+    if (kind := value.__class__) in PLAIN:
+        return value  # type: ignore[no-any-return]
+    return (_READERS.get(kind) or _reader(kind))(value, within)
+
+
 class Content:
     """A value as a dictionary key, compared by ``same``."""
 
-    __slots__ = ("value",)
+    __slots__ = ("key", "value")
 
     def __init__(self, value: Any) -> None:
-        """Wrap a hashable value."""
-        self.value = value
+        self.value, self.key = value, contents(value)
 
     def __hash__(self) -> int:
-        return hash(self.value)
+        return hash(self.key)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Content) and same(self.value, other.value)
-
-
-_EXACT = PLAIN | {Content}
+        return isinstance(other, Content) and self.key == other.key
 
 
 def same(one: Any, other: Any) -> bool:
-    """Return whether two values are equal, and all their parts are of the same types.
-
-    Raises ``ModelError`` if they differ only in what their ``__eq__`` ignores.
-    """
-    if one is other:
-        return True
-    kind = one.__class__
-    if kind is not other.__class__:
-        return False
-    return (_COMPARERS.get(kind) or _comparer(kind))(one, other)
+    """Return whether two values have the same contents."""
+    return one is other or contents(one) == contents(other)
 
 
 def among(value: Any, others: Iterable[Any]) -> bool:
     """Return whether one of the others is the ``same`` as the value."""
-    return any(same(value, other) for other in others)
+    return contents(value) in map(contents, others)
 
 
 class Numbering[T]:
@@ -67,26 +64,19 @@ class Numbering[T]:
 
     def __init__(self) -> None:
         self.all: list[T] = []
-        self._first: dict[int, int] = {}
-        """For each hash, the number of the first value that has it."""
-        self._others: dict[Content, int] = {}
+        self._numbers: dict[Hashable, int] = {}
 
     def of(self, value: T) -> int:
         """Return the number of a value; a new one gets the next."""
         new = len(self.all)
-        number = self._first.setdefault(hash(value), new)
-        if number != new and not same(self.all[number], value):
-            number = self._others.setdefault(Content(value), new)
+        number = self._numbers.setdefault(contents(value), new)
         if number == new:
             self.all.append(value)
         return number
 
     def find(self, value: T) -> int | None:
         """Return the number of a value, if it has one."""
-        number = self._first.get(hash(value))
-        if number is None or same(self.all[number], value):
-            return number
-        return self._others.get(Content(value))
+        return self._numbers.get(contents(value))
 
 
 class Numbered[T](dict[T, int]):
@@ -107,82 +97,92 @@ def numbered(values: Iterable[Any]) -> list[int]:
     return [*map(Numbering[Any]().of, values)]
 
 
-def _comparer(kind: Any) -> Callable[[Any, Any], bool]:
-    """Return the comparison for values of a type. For a dataclass it is generated here."""
-    found: Any = _are_tuples_same if issubclass(kind, tuple) else _are_others_same
-    if is_dataclass(kind) and kind.__eq__ is not object.__eq__ and fields(kind):
-        each = " and ".join(
-            f"(a.{f.name} is b.{f.name} or same(a.{f.name}, b.{f.name}))" for f in fields(kind)
-        )
-        found = eval(f"lambda a, b: {each} or others(a, b)", {"same": same, "others": found})
-    _COMPARERS[kind] = found
-    return _COMPARERS[kind]
+def _of_object(value: Any, within: tuple[int, ...]) -> Hashable:
+    """Read any object as ``pickle`` does. One that it cannot read is the same only as itself."""
+    if id(value) in within:
+        return id, within[::-1].index(id(value))
+    kind: Any = type(value)
+    parts = None
+    identity = id(value) if kind.__eq__ is object.__eq__ and kind is not FunctionType else None
+    with suppress(TypeError):
+        hash(value)  # it may keep its hash in an attribute
+    try:
+        parts = _parts(value)
+    except Exception:
+        identity = id(value)
+    return kind, identity, contents(parts, (*within, id(value)))
 
 
-def _are_tuples_same(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
-    for left, right in zip(one, other):  # noqa: B905 (passing strict= is slower)
-        if left is not right and not same(left, right):
-            return False
-    return len(one) == len(other)
+def _parts(value: Any) -> tuple[Any, ...]:
+    if type(value) in (list, dict, MappingProxyType):
+        return tuple(value if type(value) is list else value.items())
+    if type(value) is FunctionType:
+        cells = [cell.cell_contents for cell in value.__closure__ or ()]
+        return id(value.__code__), value.__defaults__, value.__kwdefaults__, vars(value), cells
+    if isinstance(reduced := value.__reduce_ex__(4), str):  # the name of a global
+        return (id(value),)
+    make, arguments, state, items, pairs = (*reduced, None, None, None)[:5]
+    if getattr(value.__getstate__, "__module__", "") == "dataclasses":  # it has only the fields
+        state = object.__getstate__(value)
+    if type(state) is dict:
+        state = tuple(pair for pair in state.items() if not _is_cache(value, *pair)) or None
+    return getattr(make, "__name__", ""), arguments, state, (*(items or ()),), (*(pairs or ()),)
 
 
-def _are_sets_same(one: frozenset[Any], other: frozenset[Any]) -> bool:
-    return one == other and (
-        {*map(type, one), *map(type, other)} <= _EXACT or _are_others_same(one, other)
-    )
+def _is_cache(value: object, name: str, held: object) -> bool:
+    """Return whether an attribute is a ``cached_property`` that holds what it would compute."""
+    declared = getattr(type(value), name, None)
+    return type(declared) is cached_property and same(held, declared.func(value))
 
 
-def _are_mappings_same(one: Mapping[Any, Any], other: Mapping[Any, Any]) -> bool:
-    """Compare the items in their order, which ``==`` ignores and a step can read."""
-    return _are_tuples_same(tuple(one.items()), tuple(other.items()))
+def _of_tuple(value: tuple[Any, ...], within: tuple[int, ...]) -> Hashable:
+    if type(value) is tuple and PLAIN.issuperset(map(type, value)):
+        return value
+    return type(value), *[v if type(v) in PLAIN else contents(v, within) for v in value]
 
 
-def _are_others_same(one: Any, other: Any) -> bool:
-    return _are_equal(one, other) and _have_same_parts(one, other)
+def _of_set(value: frozenset[Any], within: tuple[int, ...]) -> Hashable:
+    if value.__class__ is frozenset and PLAIN.issuperset(map(type, value)):
+        return value
+    return value.__class__, len(value), frozenset([contents(v, within) for v in value])
 
 
-_COMPARERS: dict[type, Callable[[Any, Any], bool]] = {
-    **dict.fromkeys((*PLAIN, bool), eq),
-    frozenset: _are_sets_same,
+_READERS: dict[type, Callable[[Any, tuple[int, ...]], Hashable]] = {
+    bool: lambda value, _: (bool, value),
+    float: lambda value, _: (float, value.hex()),
+    Content: lambda value, _: (Content, value.key),
+    set: _of_set,
+    frozenset: _of_set,
 }
 
 
-def _are_equal(one: Any, other: Any) -> bool:
-    """Compare two values with ``==``, or unhashable ones, such as lists, by their ``repr``."""
-    if None in (type(one).__hash__, type(other).__hash__):
-        return repr(one) == repr(other)
-    return bool(one == other)
+def _reader(kind: Any) -> Callable[[Any, tuple[int, ...]], Hashable]:
+    """Return what reads values of a class. All but ``_of_object`` are only its quicker forms."""
+    found: Any = _of_object
+    if issubclass(kind, type | Enum | ModuleType):
+        found = lambda value, _: (kind, id(value))  # noqa: E731
+    elif issubclass(kind, tuple) and not kind.__dictoffset__:
+        found = _of_tuple
+    elif _holds_only_fields(kind):
+        names = [field.name for field in fields(kind)]
+        each = "".join(f"v if type(v := a.{n}) in plain else contents(v, within), " for n in names)
+        has_more = f"[*a.__dict__] != {names}" if kind.__dictoffset__ else "False"
+        scope = {"kind": kind, "plain": PLAIN, "contents": contents, "any": _of_object}
+        found = eval(f"lambda a, within: any(a, within) if {has_more} else (kind, {each})", scope)
+    _READERS[kind] = found
+    return _READERS[kind]
 
 
-def _have_same_parts(one: Any, other: Any) -> bool:
-    """Return whether two equal values of one type, other than tuple, have the same parts."""
-    names = names_in(one) or ()
-    match one:
-        case Mapping() if not names:
-            return _are_mappings_same(one, other)
-        case _ if names or type(one).__hash__ is None:
-            pass
-        case Set():
-            return len({*numbered([*one, *other])}) == len(one)
-        case Sequence() if not isinstance(one, str | bytes | range):
-            return all(map(same, one, other, strict=False))
-        case _:
-            names = attributes_in(one)
-    for name in names:
-        left = getattr(one, name, None)
-        right = getattr(other, name, None)
-        if _are_equal(left, right):
-            if not same(left, right):
-                return False
-        elif isinstance(left, dict) and isinstance(right, dict) and left == right:
-            if not _are_mappings_same(left, right):
-                return False
-        elif not name.startswith("_"):  # else it may be a hash that was computed before
-            problem = f"two values of {type(one).__name__} compare equal but differ in {name}"
-            raise ModelError(f"{problem}: compare that field in __eq__, or remove it")
-    kind: Any = type(one)
-    has_trivial_repr = kind.__repr__ is object.__repr__ or issubclass(kind, int)
-    return bool(names) or has_trivial_repr or repr(one) == repr(other)
+def _holds_only_fields(kind: Any) -> bool:
+    """Return whether a class is a frozen dataclass with ``__eq__``, and no slots but its fields."""
+    if not (hasattr(kind, "__dataclass_params__") and kind.__dataclass_params__.frozen):
+        return False
+    if any(type(getattr(kind, name, None)) is cached_property for name in dir(kind)):
+        return False
+    slots = {name for base in kind.__mro__ for name in vars(base).get("__slots__", ())}
+    has_own_state = getattr(kind.__getstate__, "__module__", "dataclasses") != "dataclasses"
+    names = set() if kind.__dictoffset__ else {field.name for field in fields(kind)}
+    return slots == names and kind.__eq__ is not object.__eq__ and not has_own_state
 
 
 # --- Formatting -----------------------------------------------------------------------------------
