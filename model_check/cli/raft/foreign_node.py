@@ -53,6 +53,10 @@ class NodeSelection(Selection):
         """Give the likely cause if nothing was committed."""
         if not result.unanswered:
             return ""
-        with redirect_stdout(None):
-            cause = Cluster(self.model.start, len(self.model.processes)).why_idle()
-        return cause or "The node commits without these bounds: raise --log-length or --terms."
+        try:
+            with redirect_stdout(None):
+                cluster = Cluster(self.model.start, len(self.model.processes))
+                cluster.recover(cluster.names)
+        except AssertionError as error:
+            return str(error)
+        return "The node commits without these bounds: raise --log-length or --terms."

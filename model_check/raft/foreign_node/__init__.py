@@ -1,6 +1,8 @@
-"""Run another Raft in Python, which has five methods. ``trace_checking`` says what is right.
+"""Run another Raft, whose nodes have the five methods of ``protocol``.
 
-``protocol`` has those methods, and ``host`` calls them. ``cluster`` connects live nodes, and
-``machine`` lets Hypothesis drive that. ``saving`` turns a node into an immutable value, so that
-``model`` can give it to the checker.
+Both tools share three modules: ``host`` gives a node each event, ``states`` reads what the node
+reports, and ``rules`` says what is right. ``saving`` turns any object into an immutable value.
+
+* The search: ``model`` restores a node before each event, and saves it afterwards.
+* The test: ``cluster`` connects live nodes, ``faults`` drives them, and ``machine`` lets Hypothesis run all that.
 """

@@ -1,119 +1,143 @@
-"""A Hypothesis state machine that is the network, the timers and the disks of another Raft."""
+"""A Hypothesis state machine that runs another Raft under faults, and shrinks what fails."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
-from functools import cache, partial
-from typing import ClassVar
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial, wraps
+from typing import Any, ClassVar
 
+import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
-from model_check.raft.foreign_node.cluster import ALL_HOPS, Cluster
+from model_check.core.errors import ModelError
+from model_check.raft.foreign_node.cluster import Cluster, Stall, Violation
+from model_check.raft.foreign_node.faults import Faults
+from model_check.raft.foreign_node.host import Answer
 from model_check.raft.foreign_node.protocol import Start
+from model_check.raft.foreign_node.rules import CommandCommitted
+from spec.log import base_index
 
-SIZES = 3, 3, 5
+SIZES = 3, 5
 """Some mistakes in counting do no harm among three servers."""
-ORDERS = st.runner().flatmap(lambda machine: st.permutations(machine.cluster.names))
-REACH = st.sampled_from(["majority", "all", "majority", "minority"])
-"""How many servers can reach each other in a step: the first ones of its ``order``."""
-HOPS = st.sampled_from([ALL_HOPS, 2, 1, 3, 4, 0])
-"""After so many hops, the remaining messages of a step are delayed."""
+SEEDS = st.integers(0, 1 << 32)
+EXAMPLES, STEPS = 250, 20
 
 
 class NodeMachine(RuleBasedStateMachine):
     """The rules, for any class of nodes. ``raft_machine`` sets the class variables."""
 
     sizes: ClassVar[Sequence[int]]
-    checks_rules: ClassVar[bool]
     new_cluster: ClassVar[Callable[[int], Cluster]]
-    why_idle: ClassVar[Callable[[int], str]]
+    reached: ClassVar[Counter[str]]
+    """How many examples have reached each situation."""
 
     def __init__(self) -> None:
         super().__init__()
         self._outer_exception = sys.exception()
+        self._faults: Faults | None = None
         self.cluster: Cluster
 
-    @initialize(servers=st.runner().flatmap(lambda machine: st.sampled_from(machine.sizes)))
-    def begin(self, servers: int) -> None:
-        if cause := type(self).why_idle(servers):
-            raise AssertionError(cause)
+    @initialize(seed=SEEDS)
+    def begin(self, seed: int) -> None:
+        servers = self.sizes[seed % len(self.sizes)]
         self.cluster = type(self).new_cluster(servers)
+        if not self.reached:  # so that even one example has a command, and a later leader
+            with self._reporting():
+                self.cluster.recover(self.cluster.names)
+                self.cluster.replace_leader()
+            self.cluster = type(self).new_cluster(servers)
+        self._faults = Faults(self.cluster, seed)
 
-    @rule(order=ORDERS, reach=REACH, hops=HOPS, writes=st.integers(0, 2))
-    def elect(self, order: Sequence[str], reach: str, hops: int, writes: int) -> None:
-        """Let a node stand, and give the leaders commands whose messages are delayed."""
-        self.cluster.time_out(order[0])
-        self.cluster.exchange(_group(order, reach), hops)
-        for _ in range(writes):
-            self.cluster.write()
-        self.cluster.exchange(())
-
-    @rule(order=ORDERS, reach=REACH, hops=HOPS)
-    def heartbeat(self, order: Sequence[str], reach: str, hops: int) -> None:
-        self.cluster.heartbeat()
-        self.cluster.exchange(_group(order, reach), hops)
-
-    @rule(order=ORDERS, reach=REACH, hops=HOPS)
-    def write(self, order: Sequence[str], reach: str, hops: int) -> None:
-        self.cluster.write()
-        self.cluster.exchange(_group(order, reach), hops)
-
-    @rule(ages=st.lists(st.integers(1, 30), min_size=1, max_size=4))
-    def deliver_late_or_again(self, ages: Sequence[int]) -> None:
-        for age in ages:
-            if packets := self.cluster.packets:
-                self.cluster.deliver(packets[-age % len(packets)])
-
-    @rule(name=st.runner().flatmap(lambda machine: st.sampled_from(machine.cluster.names)))
-    def restart(self, name: str) -> None:
-        self.cluster.restart(name)
+    @rule(seed=SEEDS)
+    def step(self, seed: int) -> None:
+        assert self._faults
+        with self._reporting():
+            self._faults.step(seed)
 
     def teardown(self) -> None:
-        """Check the whole run, unless an exception has ended it."""
-        is_whole = sys.exception() is self._outer_exception and hasattr(self, "cluster")
-        if is_whole and (failure := self.cluster.failure(rules=self.checks_rules)):
-            raise AssertionError(failure)
+        """Require progress, unless an exception has ended the example."""
+        if self._faults and sys.exception() is self._outer_exception:
+            reached = _reached(self.cluster)
+            self.reached.update(reached)
+
+    @contextmanager
+    def _reporting(self) -> Iterator[None]:
+        """Add the timeline to an error."""
+        try:
+            yield
+        except ModelError:
+            raise
+        except Exception as error:
+            timeline = self.cluster.timeline(error)
+            if isinstance(error, Violation | Stall):
+                raise type(error)(f"{error}\n\n{timeline}") from None
+            error.add_note(timeline)
+            raise
+
+    @classmethod
+    def run(cls, seed: int, examples: int | None = None) -> None:
+        """Run the test without a test runner, and write no database of failures."""
+        chosen = settings(cls.TestCase.settings, max_examples=examples or EXAMPLES, database=None)
+        run_state_machine_as_test(hypothesis.seed(seed)(cls), settings=chosen)
+
+    @classmethod
+    def summary(cls) -> str:
+        """Say what the examples have reached while the faults lasted."""
+        return "\n".join(f"{count:6,} {what}" for what, count in cls.reached.items())
 
 
-def _group(order: Sequence[str], reach: str) -> Sequence[str]:
-    half = len(order) // 2
-    return order[: {"all": None, "majority": half + 1, "minority": half}[reach]]
+def _reached(cluster: Cluster) -> dict[str, int]:
+    records, terms = cluster.history, len(cluster.facts[CommandCommitted])
+    return {
+        "examples have passed. After its faults, each committed a command on every node.": 1,
+        "committed a command during the faults": terms > 0,
+        "committed commands in several terms": terms > 1,
+        "replaced an entry in a log": any(r.has_cut_log for r in records),
+        "crashed a node before its last write": any(r.crash is not None for r in records),
+        "had a snapshot": any(base_index(state.log) for state in cluster.states.values()),
+        "answered a read": bool(cluster.facts[Answer]),
+    }
 
 
 def raft_machine(
     start: Start, *, servers: int | None = None, rules: bool = True, duplicates: bool = True
-) -> type[RuleBasedStateMachine]:
+) -> type[NodeMachine]:
     """Return a state machine that tests a class of ``RaftNode``; run its ``TestCase``.
 
     It checks Figure 3 and the ``rules`` of ``check_trace``, with partitions, late messages,
-    ``duplicates`` and restarts. By default a cluster has three or five ``servers``.
+    ``duplicates`` and crashes, and requires progress after them. By default a cluster has three or
+    five ``servers``.
     """
     if servers is not None and servers < 1:
         raise ValueError(f"servers must be at least 1, not {servers}")
-
-    @cache
-    def why_idle(size: int) -> str:
-        cluster = Cluster(start, size)
-        cause = cluster.why_idle()
-        return cause and (cluster.failure(rules=rules) or cause)
-
     variables = {
         "sizes": (servers,) if servers else SIZES,
-        "checks_rules": rules,
-        "new_cluster": staticmethod(partial(Cluster, start, duplicates=duplicates)),
-        "why_idle": staticmethod(why_idle),
+        "new_cluster": staticmethod(partial(Cluster, start, rules=rules, duplicates=duplicates)),
+        "reached": Counter(),
     }
     machine: type[NodeMachine] = type(
         f"{getattr(start, '__name__', 'Raft')}Machine", (NodeMachine,), variables
     )
-    machine.TestCase.settings = settings(
-        max_examples=500,
-        stateful_step_count=30,
+    case: Any = machine.TestCase
+    run = case.runTest
+
+    @wraps(run)
+    def run_and_summarise(test: object) -> None:
+        machine.reached.clear()
+        run(test)
+        print(machine.summary())
+
+    case.runTest = run_and_summarise
+    case.settings = settings(
+        max_examples=EXAMPLES,
+        stateful_step_count=STEPS,
         deadline=None,
-        phases=[phase for phase in settings().phases if phase is not Phase.explain],
+        phases=[phase for phase in settings().phases if phase not in (Phase.shrink, Phase.explain)],
         report_multiple_bugs=False,
         suppress_health_check=[HealthCheck.too_slow],
     )

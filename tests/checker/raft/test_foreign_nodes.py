@@ -74,7 +74,7 @@ def test_a_correct_node_passes_the_stateful_test(node):
 @pytest.mark.slow
 def test_the_example_is_exhausted_and_every_property_applies(capsys):
     code, text = check(capsys, EXAMPLE)
-    assert (code, "12 of 12 properties hold" in text, "(exhausted)" in text) == (0, True, True)
+    assert (code, "13 of 13 properties hold" in text, "(exhausted)" in text) == (0, True, True)
 
 
 @pytest.mark.slow
@@ -117,7 +117,7 @@ def test_the_stateful_test_finds_each_bug(bug, tmp_path):
         ("a stale vote counts", "", "leader_has_majority"),
         ("a heartbeat clears the vote", "", "one_vote_per_term"),
         ("a late request cuts the log", "", "current_term_never_cut"),
-        ("a reply counts for the whole log", "--log-length 2", "leader_completeness"),
+        ("a reply counts for the whole log", "--log-length 2", "committed_on_a_majority"),
         ("a vote counts twice", "--servers 4 --terms 1 --log-length 0", "leader_has_majority"),
         ("Figure 8", "", "commit_by_current_term"),
     ],
