@@ -39,6 +39,7 @@ class Faults:
         self._order = [*cluster.names]
         """The last ones are the hardest to reach."""
         self._former_leaders: list[str] = []
+        cluster.crash_point = lambda: self._random.randrange(60) if self._chance(crashes) else None
 
     def step(self, seed: int) -> None:
         """Take one step of any kind. It depends on this seed and all earlier ones."""

@@ -84,7 +84,7 @@ class NodeModel(Model[NodeState, Message | Read, Event, Any]):
             return []
         host = self._hosts[id_of(process)]
         call = partial(host.call, state, action)
-        whole = self._run_twice(host, state.saved, call)
+        whole = self._run_twice(host, state.saved, partial(call, may_crash=True))
         if self._exceeds_bounds(state, state_in(whole.effects.line)):
             return []
         is_hidden = whole.saved != state.saved and whole.effects.line == state.line
