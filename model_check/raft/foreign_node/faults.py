@@ -49,6 +49,15 @@ class Faults:
         (step,) = self._random.choices([*self._weights], [*self._weights.values()])
         (step if self._cluster.leaders(self._order) else self._elect)()
 
+    def end(self) -> None:
+        """End the faults. Often only a bare majority is up at first, perhaps without a leader."""
+        cluster = self._cluster
+        if self._chance(0.6):
+            for leader in cluster.leaders(cluster.names) if self._chance(0.7) else ():
+                cluster.give(leader, RESTART)
+            cluster.recover(sorted(self._order[len(self._order) - len(self._order) // 2 - 1 :]))
+        cluster.recover(cluster.names)
+
     def _elect(self) -> None:
         """Let a node start elections, and then its neighbours, until one wins."""
         cluster, old = self._cluster, self._cluster.elections

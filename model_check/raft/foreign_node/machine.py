@@ -63,6 +63,8 @@ class NodeMachine(RuleBasedStateMachine):
         """Require progress, unless an exception has ended the example."""
         if self._faults and sys.exception() is self._outer_exception:
             reached = _reached(self.cluster)
+            with self._reporting():
+                self._faults.end()
             self.reached.update(reached)
 
     @contextmanager
