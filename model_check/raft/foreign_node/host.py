@@ -163,13 +163,14 @@ class Host:
         """Start the node for the first time, and note what it offers."""
         self._sent = []
         ask(f"{self.title}(name, peers, disk, send) raised", self._restart)
-        self.extra_actions: tuple[str, ...] = ()
+        self.extra_actions: tuple[str, ...] = tuple(getattr(self.node, "extra_actions", ()))
         for name in *METHODS, *self.extra_actions:
             method = getattr(self.node, name, None)
             if not callable(method) or iscoroutinefunction(method):
                 needs = f"{self.title} needs a method {name}, without async"
                 raise ModelError(f"{needs}; it takes {', '.join(METHODS)}")
-        self.has_reads = False
+        read = getattr(self.node, "read", None)  # many nodes have one for their own clients
+        self.has_reads = callable(read) and [*signature(read).parameters] == ["answer"]
         self._is_atomic |= getattr(self.node, "stores_before_sending", False)
         effects = Effects(ask("state() raised", self._line), tuple(self._sent))
         self.has_votes = '"vote":' in effects.line

@@ -85,6 +85,10 @@ def properties_of(host: Host, servers: int, *, rules: bool = True) -> list[Prope
         _known("leader_completeness", (AnyFact(Committed), AnyFact(Elected))),
         _known("state_machine_safety", (AnyFact(Applied), AnyState()), None, server),
     ]
+    if host.has_reads:
+        found.append(_new("No read is stale", reads_are_fresh, AnyFact(Answer)))
+    if host.has_machine:
+        found.append(_new("State machines agree", machines_agree, AnyFact(Machine), AnyState()))
     if rules:
         over = AnyFact(Applied), AllWhere(_holds)
         found += map(_of_steps, NODE_RULES)
@@ -95,6 +99,18 @@ def properties_of(host: Host, servers: int, *, rules: bool = True) -> list[Prope
             _known("leader_has_majority", (AnyState(), AllWhere(_may_elect)), rule=has_majority)
         )
     return found
+
+
+def reads_are_fresh(answer: Answer) -> bool:
+    """A read reflects every entry that was committed before it began."""
+    return answer.reflected >= answer.committed
+
+
+def machines_agree(earlier: Machine, node: NodeState) -> bool | None:
+    """State machines that have applied the entries up to the same index are the same."""
+    if node.machine is None or node.machine.applied != earlier.applied:
+        return None
+    return node.machine == earlier
 
 
 def _one_leader(a: Elected, b: Elected) -> bool | None:
