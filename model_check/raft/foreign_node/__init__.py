@@ -4,5 +4,6 @@ Both tools share three modules: ``host`` gives a node each event, ``states`` rea
 reports, and ``rules`` says what is right. ``saving`` turns any object into an immutable value.
 
 * The search: ``model`` restores a node before each event, and saves it afterwards.
-* The test: ``cluster`` connects live nodes, ``faults`` drives them, and ``machine`` lets Hypothesis run all that.
+* The test: ``cluster`` connects live nodes, ``faults`` drives them, ``shrinking`` shortens a
+  failure, and ``machine`` lets Hypothesis run all that.
 """

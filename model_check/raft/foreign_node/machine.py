@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
+from hypothesis.control import current_build_context
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from model_check.core.errors import ModelError
@@ -20,6 +21,7 @@ from model_check.raft.foreign_node.faults import Faults
 from model_check.raft.foreign_node.host import Answer
 from model_check.raft.foreign_node.protocol import Start
 from model_check.raft.foreign_node.rules import CommandCommitted
+from model_check.raft.foreign_node.shrinking import Failure
 from spec.log import base_index
 
 SIZES = 3, 5
@@ -69,15 +71,18 @@ class NodeMachine(RuleBasedStateMachine):
 
     @contextmanager
     def _reporting(self) -> Iterator[None]:
-        """Add the timeline to an error."""
+        """Add the timeline to an error. Shrink it only in the run that Hypothesis reports."""
         try:
             yield
         except ModelError:
             raise
         except Exception as error:
-            timeline = self.cluster.timeline(error)
+            failure = Failure(self.cluster, error, type(self).new_cluster)
+            if current_build_context().is_final:
+                failure.shrink()
+            timeline = failure.cluster.timeline(failure.error)
             if isinstance(error, Violation | Stall):
-                raise type(error)(f"{error}\n\n{timeline}") from None
+                raise type(error)(f"{failure.error}\n\n{timeline}") from None
             error.add_note(timeline)
             raise
 
