@@ -11,5 +11,5 @@
 * ``variant``, ``variant_report``  ``--variant``
 * ``replay``                       the steps that real nodes recorded
 * ``check_trace``                  a run of another implementation of Raft
-* ``foreign_node``                 ``--node``
+* ``foreign_node``, ``node_test``  ``--node``, and ``test-node``
 """
