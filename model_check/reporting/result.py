@@ -165,7 +165,7 @@ class Result:
         incomplete += self.scope.unchecked
         match self.result:
             case "exhausted":
-                return self._exhausted() + self.scope.remarks
+                return self._exhausted() + self.scope.remarks + remark
             case "inconclusive":
                 return f"inconclusive: {self.reason}{self.scope.remarks}"
             case "violated":
