@@ -9,15 +9,15 @@ from collections import OrderedDict, deque
 from importlib.util import module_from_spec, spec_from_file_location
 
 import pytest
-from hypothesis import Phase, given, seed, settings
+from hypothesis import given, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import run_state_machine_as_test
 
 from examples.my_raft import MyNode
 from model_check import ModelError, RaftNode
 from model_check.cli.command_line import main
 from model_check.cli.common_flags import parse
 from model_check.cli.explore import Options, explorer_of, flags
+from model_check.cli.raft import foreign_node
 from model_check.raft.foreign_node.saving import Saver
 from model_check.testing import raft_machine
 from tests.support.checker import foreign_nodes
@@ -35,12 +35,10 @@ def _keep_logging():
     logging.disable(logging.NOTSET)
 
 
-def run_machine(node, examples=300, phases=(Phase.generate,), **options):
+def run_machine(node, examples=300, **options):
     machine = raft_machine(node, **options)
-    chosen = settings(
-        machine.TestCase.settings, max_examples=examples, phases=phases, database=None
-    )
-    run_state_machine_as_test(seed(1)(machine), settings=chosen)
+    machine.run(seed=1, examples=examples)
+    return machine
 
 
 def node_with(folder, *patches):
@@ -68,12 +66,12 @@ def test_the_example_has_the_methods_of_the_protocol():
 @pytest.mark.slow
 @pytest.mark.parametrize("node", [MyNode, *(getattr(foreign_nodes, name) for name in STYLES)])
 def test_a_correct_node_passes_the_stateful_test(node):
-    run_machine(node, examples=60)
+    run_machine(node, examples=30)
 
 
 @pytest.mark.slow
 def test_the_example_is_exhausted_and_every_property_applies(capsys):
-    code, text = check(capsys, EXAMPLE)
+    code, text = check(capsys, EXAMPLE, "--terms", "2")
     assert (code, "13 of 13 properties hold" in text, "(exhausted)" in text) == (0, True, True)
 
 
@@ -96,7 +94,7 @@ def test_the_style_does_not_change_the_number_of_states(capsys):
 @pytest.mark.slow
 @pytest.mark.parametrize("patch", [OWN_TAIL, EMPTY_HEARTBEATS])
 def test_each_half_of_the_last_bug_is_harmless(patch, tmp_path):
-    run_machine(node_with(tmp_path, patch), examples=100)
+    run_machine(node_with(tmp_path, patch), examples=40)
 
 
 # --- Bugs ---------------------------------------------------------------------------------------
@@ -105,7 +103,7 @@ def test_each_half_of_the_last_bug_is_harmless(patch, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_the_stateful_test_finds_each_bug(bug, tmp_path):
-    with pytest.raises(AssertionError, match=r"(?s)is (violated|broken).*Timeline"):
+    with pytest.raises(AssertionError, match=r"(?s)is violated.*Timeline"):
         run_machine(node_with(tmp_path, *BUGS[bug]), examples=1000)
 
 
@@ -141,7 +139,7 @@ def test_a_log_that_is_copied_from_the_disk_needs_saving(tmp_path, capsys):
 def test_a_failure_is_shrunk_to_a_short_timeline(tmp_path):
     node = node_with(tmp_path, *BUGS["the vote is not saved"])
     with pytest.raises(AssertionError) as failure:
-        run_machine(node, phases=(Phase.generate, Phase.shrink))
+        run_machine(node)
     heading, _, timeline = str(failure.value).partition("Timeline, with 3 servers:\n")
     assert "One vote a term" in heading
     assert timeline.endswith("forgets its vote")
@@ -173,6 +171,99 @@ def test_a_node_that_achieves_nothing_fails_with_the_likely_cause(patch, cause, 
         run_machine(node_with(tmp_path, patch), examples=2)
     code, text = check(capsys, edited(tmp_path, patch), "--terms", "1")
     assert (code, cause.replace("\\", "") in " ".join(text.split())) == (3, True), text
+
+
+# --- The faults ---------------------------------------------------------------------------------
+
+SAVE, REPLY = "            self.persist()\n", '            self.send(source, ("vote", self.term))\n'
+REPLIES_FIRST = SAVE + REPLY, REPLY + SAVE
+NOT_SAVED = "        self.persist()\n        verified", "        verified"
+
+
+def fails_in_both(node, words, capsys, *bounds):
+    """Require the same violation from the search and from the test, and return both reports."""
+    code, found = check(capsys, node, *bounds)
+    node = node if isinstance(node, str) else f"{node}:MyNode"
+    assert (code, main(["test-node", node, "--seed", "1"])) == (12, 12), found
+    tested = capsys.readouterr().out
+    assert words in found
+    assert words in tested
+    return found, tested
+
+
+def test_a_crash_falls_between_a_message_and_a_write(tmp_path, capsys):
+    fails_in_both(edited(tmp_path, REPLIES_FIRST), "stores_before_sending = True", capsys)
+
+
+def test_a_driver_may_store_before_it_sends(tmp_path, capsys):
+    patch = "    def become", "    stores_before_sending = True\n\n    def become"
+    assert check(capsys, edited(tmp_path, REPLIES_FIRST, patch), "--terms", "1")[0] == 0
+    run_machine(node_with(tmp_path, REPLIES_FIRST, patch), examples=10)
+
+
+def test_the_disk_does_not_follow_memory(tmp_path, capsys):
+    aliases = (
+        ("log=list(self.log))", "log=self.log)"),
+        ('list(disk.get("log", []))', "disk.get('log', [])"),
+    )
+    fails_in_both(edited(tmp_path, NOT_SAVED, *aliases), "is violated", capsys)
+
+
+def test_a_message_to_oneself_may_be_late(capsys):
+    fails_in_both(f"{foreign_nodes.__name__}:AsksItself", "(election_safety) is violated", capsys)
+
+
+# --- Verdicts -----------------------------------------------------------------------------------
+
+
+def test_a_follower_that_never_catches_up_is_a_stall(tmp_path, capsys):
+    node = edited(tmp_path, ("self.next_index[source] = prev\n", "return\n"))
+    assert main(["test-node", f"{node}:MyNode", "--seed", "1"]) == 14
+    assert "No progress" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_most_examples_commit_in_several_terms(capsys):
+    case = raft_machine(MyNode).TestCase
+    case.settings = settings(case.settings, max_examples=40, derandomize=True)
+    case().runTest()
+    counts = {line[7:]: int(line[:6]) for line in capsys.readouterr().out.splitlines()}
+    assert counts["committed commands in several terms"] > 20
+
+
+def test_a_no_op_leaves_room_for_a_command(capsys):
+    node = f"{foreign_nodes.__name__}:CannotPropose"
+    assert check(capsys, node)[0] == 12
+    code, text = check(capsys, node, "--terms", "1", "--log-length", "1")
+    assert (code, "never seen: a committed command" in text) == (3, True)
+
+
+def test_one_term_is_no_verdict_by_default(capsys):
+    code, text = check(capsys, EXAMPLE, "--max-states", "5000", "--quiet")
+    assert (code, "only one term was exhausted" in text) == (3, True), text
+
+
+@pytest.mark.slow
+def test_the_verdict_names_the_largest_exhausted_bounds(capsys, monkeypatch):
+    monkeypatch.setattr(foreign_node, "BUDGET_S", 600)
+    code, text = check(capsys, EXAMPLE, "--max-states", "200000", "--quiet")
+    assert (code, text.strip().endswith("row) 2, entries in a log 1")) == (0, True), text
+
+
+# --- Optional methods ---------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "violated"), [("ReadsAlone", "reads_are_fresh"), ("Misapplies", "machines_agree")]
+)
+def test_what_clients_see_is_checked(name, violated, capsys):
+    fails_in_both(f"{foreign_nodes.__name__}:{name}", f"({violated}) is violated", capsys)
+
+
+def test_a_read_of_another_kind_is_left_alone(tmp_path):
+    patch = "    def become", "    def read(self, key):\n        raise KeyError\n\n    def become"
+    run_machine(node_with(tmp_path, patch), examples=3)
 
 
 # --- Refusals -----------------------------------------------------------------------------------

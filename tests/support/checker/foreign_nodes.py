@@ -161,3 +161,48 @@ class SharesItsLog(MyNode):
 
     def persist(self):
         self.disk.update(term=self.term, vote=self.vote)
+
+
+class AsksItself(MyNode):
+    """A candidate that counts its own vote at once, but casts it when its own request arrives."""
+
+    def election_timeout(self):
+        if self.role != "leader":
+            self.become("candidate")
+            self.term, self.vote = self.term + 1, None
+            self.persist()
+            last = self.term_at(len(self.log)), len(self.log)
+            for server in self.name, *self.peers:
+                self.send(server, ("request_vote", self.term, last))
+
+
+class CannotPropose(MyNode):
+    """A node with a no-op in each term, and without commands."""
+
+    def become(self, role):
+        super().become(role)
+        if role == "leader":
+            super().propose(None)
+
+    def propose(self, command):
+        raise NotImplementedError
+
+
+class ReadsAlone(MyNode):
+    """A leader that answers reads without asking a majority."""
+
+    def read(self, answer):
+        if self.role == "leader":
+            answer(self.commit)
+
+
+class Misapplies(MyNode):
+    """A node with an extra action that empties its state machine."""
+
+    extra_actions, dropped = ("compact",), 0
+
+    def compact(self):
+        self.dropped = self.commit
+
+    def state(self):
+        return super().state() | {"machine": self.log[self.dropped : self.commit]}
