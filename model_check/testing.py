@@ -2,7 +2,7 @@
 
 from importlib.util import find_spec
 
-__all__ = ["raft_machine"]
+__all__ = ["program_node", "raft_machine"]
 
 if find_spec("hypothesis") is None:
     raise ImportError(
@@ -10,3 +10,4 @@ if find_spec("hypothesis") is None:
     )
 
 from model_check.raft.foreign_node.machine import raft_machine
+from model_check.raft.foreign_node.program import program_node

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import shlex
 from collections.abc import Mapping, Sequence
 from types import ModuleType
 from typing import Any
@@ -47,7 +48,13 @@ def load_model(location: str, settings: Sequence[str]) -> AnyModel:
 
 
 def load_node(location: str, settings: Sequence[str]) -> Any:
-    """Load the class or function ``FILE.py:NAME`` that starts a node, with these settings."""
+    """Load what starts a node: ``FILE.py:NAME`` with these settings, or ``run:COMMAND``."""
+    if location.startswith("run:"):
+        from model_check.raft.foreign_node.program import program_node
+
+        if settings or not (command := shlex.split(location.removeprefix("run:"))):
+            raise UsageError("--node run: takes a command with its own arguments, and no --set")
+        return program_node(*command)
     path, _, name = location.rpartition(":")
     if not path or location.endswith(".py"):
         raise UsageError(f"--node {location}: give a file and a class, as in FILE.py:NAME")

@@ -19,7 +19,7 @@ from model_check.reporting.exit_codes import EXIT_DEAD_END, EXIT_OK, EXIT_VIOLAT
 class Options:
     """The flags of this command."""
 
-    node: str = flag("the class of a node, as FILE.py:NAME", metavar="NODE", name="node")
+    node: str = flag("FILE.py:NAME, or run:COMMAND for a program", metavar="NODE", name="node")
     set: Sequence[str] = flag(
         "set a class attribute or module constant (repeatable)", default=[], metavar="NAME=VALUE"
     )

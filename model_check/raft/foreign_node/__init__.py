@@ -6,4 +6,6 @@ reports, and ``rules`` says what is right. ``saving`` turns any object into an i
 * The search: ``model`` restores a node before each event, and saves it afterwards.
 * The test: ``cluster`` connects live nodes, ``faults`` drives them, ``shrinking`` shortens a
   failure, and ``machine`` lets Hypothesis run all that.
+
+``program`` gives the five methods to a node that lacks them.
 """

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from model_check.core.errors import ModelError
-from model_check.model import AnyFact, Look, Model, Property, Witness
+from model_check.model import AnyFact, Look, Model, Omission, Property, Witness
 from model_check.raft.foreign_node import states
 from model_check.raft.foreign_node.host import (
     HEARTBEAT,
@@ -177,6 +177,9 @@ class NodeModel(Model[NodeState, Message | Read, Event, Any]):
             Witness(name=name, over=over, predicate=predicate, expected=False)
             for name, over, predicate in question[: self.terms if self.log_length else 0]
         ]
+
+    def left_unchecked(self) -> Sequence[Omission]:
+        return getattr(self.start, "_omissions", ())
 
     def _may_stay_idle(self, name: str) -> bool:
         """Require that something is committed and read, or without room, somebody is elected."""

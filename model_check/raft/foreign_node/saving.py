@@ -15,7 +15,7 @@ from functools import partial
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from model_check.core.errors import first_line
+from model_check.core.errors import ModelError, first_line
 from model_check.core.values import PLAIN, show
 
 Saved = Any
@@ -128,6 +128,8 @@ class Saver:
                 return make, (value.__name__, value.__defaults__, value.__closure__), state, (), ()
             if isinstance(reduced := value.__reduce_ex__(4), str):  # a built-in function
                 return self._makers.setdefault(value, lambda: value), (), None, (), ()
+        except ModelError:
+            raise
         except Exception as error:
             raise Unsavable(first_line(error)) from None
         padded: tuple[Any, ...] = (*reduced, None, None, None)

@@ -5,8 +5,11 @@ from __future__ import annotations
 import logging
 import pickle
 import runpy
+import shutil
+import sys
 from collections import OrderedDict, deque
 from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -18,6 +21,7 @@ from model_check.cli.command_line import main
 from model_check.cli.common_flags import parse
 from model_check.cli.explore import Options, explorer_of, flags
 from model_check.cli.raft import foreign_node
+from model_check.raft.foreign_node.program import stop_programs
 from model_check.raft.foreign_node.saving import Saver
 from model_check.testing import raft_machine
 from tests.support.checker import foreign_nodes
@@ -264,6 +268,56 @@ def test_what_clients_see_is_checked(name, violated, capsys):
 def test_a_read_of_another_kind_is_left_alone(tmp_path):
     patch = "    def become", "    def read(self, key):\n        raise KeyError\n\n    def become"
     run_machine(node_with(tmp_path, patch), examples=3)
+
+
+# --- Programs -----------------------------------------------------------------------------------
+
+needs_node = pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
+
+
+@pytest.fixture(autouse=True)
+def _stop_programs():
+    yield
+    stop_programs()
+
+
+def program(folder, old="", new=""):
+    source = (Path(__file__).parents[3] / "examples/my_raft.js").read_text("utf-8")
+    assert old in source
+    (file := folder / "node.js").write_text(source.replace(old, new), "utf-8")
+    return f"run:node {file}"
+
+
+@needs_node
+@pytest.mark.slow
+def test_a_program_has_the_states_of_the_example(tmp_path, capsys):
+    def states(node):
+        code, text = check(capsys, node, "--terms", "1")
+        return code, text.partition("\nstates ")[2].split()[0]
+
+    assert states(program(tmp_path)) == states(EXAMPLE)
+    assert main(["test-node", program(tmp_path), "--examples", "5"]) == 0
+
+
+@needs_node
+def test_a_program_may_crash_between_its_effects(tmp_path, capsys):
+    save, reply = "    persist();\n", '    send(source, "vote");\n'
+    fails_in_both(program(tmp_path, save + reply, reply + save), "before its last write", capsys)
+
+
+@needs_node
+def test_a_search_needs_a_fingerprint(tmp_path, capsys):
+    code, text = check(capsys, program(tmp_path, ", fingerprint: s", ""), "--quiet")
+    assert (code, "fingerprint" in text) == (2, True), text
+
+
+@pytest.mark.parametrize(
+    ("code", "words"),
+    [("input(); print(1)", "write only replies"), ("exit(chr(33))", "has ended !")],
+)
+def test_a_program_without_replies_is_refused_in_one_line(code, words, capsys):
+    assert main(["test-node", f"run:{sys.executable} -c '{code}'"]) == 2
+    assert words in capsys.readouterr().err
 
 
 # --- Refusals -----------------------------------------------------------------------------------
