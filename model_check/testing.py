@@ -2,7 +2,7 @@
 
 from importlib.util import find_spec
 
-__all__ = ["program_node", "raft_machine"]
+__all__ = ["AsyncNode", "program_node", "raft_machine"]
 
 if find_spec("hypothesis") is None:
     raise ImportError(
@@ -11,3 +11,4 @@ if find_spec("hypothesis") is None:
 
 from model_check.raft.foreign_node.machine import raft_machine
 from model_check.raft.foreign_node.program import program_node
+from model_check.raft.foreign_node.with_asyncio import AsyncNode

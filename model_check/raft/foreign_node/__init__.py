@@ -7,5 +7,5 @@ reports, and ``rules`` says what is right. ``saving`` turns any object into an i
 * The test: ``cluster`` connects live nodes, ``faults`` drives them, ``shrinking`` shortens a
   failure, and ``machine`` lets Hypothesis run all that.
 
-``program`` gives the five methods to a node that lacks them.
+``program`` and ``with_asyncio`` give the five methods to a node that lacks them.
 """

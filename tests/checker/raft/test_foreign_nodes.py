@@ -270,7 +270,7 @@ def test_a_read_of_another_kind_is_left_alone(tmp_path):
     run_machine(node_with(tmp_path, patch), examples=3)
 
 
-# --- Programs -----------------------------------------------------------------------------------
+# --- Programs, and asyncio ----------------------------------------------------------------------
 
 needs_node = pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
 
@@ -318,6 +318,11 @@ def test_a_search_needs_a_fingerprint(tmp_path, capsys):
 def test_a_program_without_replies_is_refused_in_one_line(code, words, capsys):
     assert main(["test-node", f"run:{sys.executable} -c '{code}'"]) == 2
     assert words in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_node_with_asyncio_passes():
+    assert min([*run_machine(foreign_nodes.WithAsyncio, examples=15).reached.values()][:3])
 
 
 # --- Refusals -----------------------------------------------------------------------------------

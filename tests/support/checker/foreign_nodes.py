@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import defaultdict, deque
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
 from examples import my_raft
 from examples.my_raft import MyNode
+from model_check.testing import AsyncNode
 
 EMPTY_HEARTBEATS = (
     "in self.next_index:\n",
@@ -206,3 +209,32 @@ class Misapplies(MyNode):
 
     def state(self):
         return super().state() | {"machine": self.log[self.dropped : self.commit]}
+
+
+class WithAsyncio(AsyncNode):
+    """The example with timers that sleep, and a task for each message."""
+
+    async def start(self):
+        self.tasks = [asyncio.create_task(self.tick())]
+        self.core = MyNode(self.name, self.peers, self.disk, self.post)
+
+    def post(self, to, message):
+        async def deliver():
+            with suppress(TimeoutError):
+                await self.call(to, message)
+
+        self.tasks.append(asyncio.create_task(deliver()))
+
+    async def tick(self):
+        while True:
+            await asyncio.sleep(0.1)
+            self.core.heartbeat() if self.core.role == "leader" else self.core.election_timeout()
+
+    async def handle(self, source, request):
+        self.core.receive(source, request)
+
+    async def submit(self, command):
+        self.core.propose(command)
+
+    def state(self):
+        return self.core.state()
