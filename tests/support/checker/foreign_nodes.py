@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
+from types import ModuleType
 
 from examples import my_raft
 from examples.my_raft import MyNode
@@ -43,9 +44,9 @@ BUGS = {
 """The last is harmless in the example, whose requests always reach the end of the leader's log."""
 
 
-def edited(folder: Path, *patches: tuple[str, str]) -> Path:
-    """Write the example with each old text replaced by a new one."""
-    source = Path(my_raft.__file__).read_text("utf-8")
+def edited(folder: Path, *patches: tuple[str, str], module: ModuleType = my_raft) -> Path:
+    """Write a node's module with each old text replaced by a new one."""
+    source = Path(module.__file__).read_text("utf-8")
     for old, new in patches:
         assert source.count(old) == 1, old
         source = source.replace(old, new)
