@@ -52,8 +52,12 @@ def load_node(location: str, settings: Sequence[str]) -> Any:
     if location.startswith("run:"):
         from model_check.raft.foreign_node.program import program_node
 
-        if settings or not (command := shlex.split(location.removeprefix("run:"))):
-            raise UsageError("--node run: takes a command with its own arguments, and no --set")
+        try:
+            command = shlex.split(location.removeprefix("run:"))
+        except ValueError as error:
+            raise UsageError(f"{location}: {error}") from None
+        if settings or not command:
+            raise UsageError("run: takes a command with its own arguments, and no --set")
         return program_node(*command)
     path, _, name = location.rpartition(":")
     if not path or location.endswith(".py"):

@@ -12,6 +12,7 @@ from model_check.cli.loading.load_model import load_node
 from model_check.core.errors import ModelError, in_one_line
 from model_check.diagnostics.usage import Parser, UsageError, flag, integer
 from model_check.raft.foreign_node.cluster import Stall, Violation
+from model_check.raft.foreign_node.process import ProgramEnded
 from model_check.reporting.exit_codes import EXIT_DEAD_END, EXIT_OK, EXIT_VIOLATED
 
 
@@ -60,7 +61,7 @@ def run(options: Options) -> int:
     except ModelError:
         raise
     except Exception as error:
-        is_ours = isinstance(error, Violation | Stall)
+        is_ours = isinstance(error, Violation | Stall | ProgramEnded)
         notes = [note for note in getattr(error, "__notes__", ()) if note.startswith("Timeline")]
         print(error if is_ours else in_one_line(error), *notes, sep="\n\n")
         return EXIT_DEAD_END if isinstance(error, Stall) else EXIT_VIOLATED

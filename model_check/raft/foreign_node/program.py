@@ -8,22 +8,23 @@ from __future__ import annotations
 
 import atexit
 import json
+import os
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
-from select import select
-from subprocess import PIPE, Popen
-from tempfile import TemporaryFile
 from typing import Any
 
 import msgspec
 
 from model_check.core.errors import ModelError
 from model_check.model import Omission
+from model_check.raft.foreign_node.process import Process, ProgramEnded, shown
 from model_check.raft.foreign_node.protocol import Send, Start
 
-ANSWER_S = 10
 Requests = tuple[bytes, ...]
+NO_FINGERPRINT = (
+    'a search needs a "fingerprint" in each reply of {}: any JSON that has all its memory, such as '
+    "the node's whole structure; without one, use python -m model_check test-node"
+)
 
 
 class Effect(msgspec.Struct, forbid_unknown_fields=True):
@@ -45,69 +46,60 @@ class Reply(msgspec.Struct, forbid_unknown_fields=True):
     fingerprint: Any = None
 
 
-class Process:
+class Server:
     """The process of one server. Each request to start makes it forget all before."""
 
     def __init__(self, command: tuple[str, ...]) -> None:
         self._command = command
-        self._running: Popen[bytes] | None = None
+        self._processes: dict[int, Process] = {}
+        """By the ID of their parent: a forked worker needs its own."""
         self._given: Requests = ()
         self.way_to: dict[str, Requests] = {}
         """The first requests that have led to each saved state."""
 
     def reply(self, requests: Requests) -> Reply:
         """Return the reply to the last request, after replaying the others if that is necessary."""
+        if (process := self._processes.get(os.getpid())) is None:
+            process = self._processes[os.getpid()] = Process(self._command)
+            self._given = ()
         missing = requests[-1:] if requests[:-1] == self._given else requests
-        self._given = ()
-        *_, line = map(self._ask, missing)
         try:
-            reply = msgspec.json.decode(line, type=Reply)
-        except msgspec.DecodeError as error:
+            *_, line = map(process.ask, missing)
+            reply = _reply_in(line, process)
+        except BaseException:  # also after Ctrl-C, its next line may answer this request
             self.stop()
-            problem = f"{self._command[0]} has written {line.strip()[:80]!r} ({error})"
-            raise ModelError(f"{problem}: write only replies to standard output") from None
+            raise
         self._given = requests
         return reply
 
-    def _ask(self, request: bytes) -> bytes:
-        if self._running is None:
-            self._errors = TemporaryFile()  # noqa: SIM115 (it lives as long as the process)
-            self._running = Popen(self._command, stdin=PIPE, stdout=PIPE, stderr=self._errors)
-        sink: Any = self._running.stdin
-        source: Any = self._running.stdout
-        with suppress(BrokenPipeError):
-            sink.write(request + b"\n")
-            sink.flush()
-        is_ready = select([source], [], [], ANSWER_S)[0]
-        if is_ready and (line := source.readline()):
-            return bytes(line)
-        self._errors.seek(max(self._errors.seek(0, 2) - 500, 0))
-        last_words = " ".join(self._errors.read().decode(errors="replace").split())
-        self.stop()
-        problem = "has ended" if is_ready else f"is silent for {ANSWER_S} s; does it flush?"
-        raise RuntimeError(f"{self._command[0]} {problem} {last_words}".strip())
-
     def stop(self) -> None:
-        if self._running:
-            with suppress(BrokenPipeError), self._errors, self._running as process:
-                process.kill()
-            self._running, self._given = None, ()
+        if process := self._processes.pop(os.getpid(), None):
+            process.stop()
 
 
-_PROCESSES: dict[tuple[tuple[str, ...], str], Process] = {}
+def _reply_in(line: bytes, process: Process) -> Reply:
+    try:
+        return _decode(line)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        problem = f"has written {shown(line) or 'an empty line'}, which is no reply ({error})"
+        raise process.refusal(f"{problem}: write only replies to standard output") from None
 
 
-def _process(command: tuple[str, ...], name: str) -> Process:
-    if (command, name) not in _PROCESSES:
-        _PROCESSES[command, name] = Process(command)
-    return _PROCESSES[command, name]
+_decode = msgspec.json.Decoder(Reply).decode
+_SERVERS: dict[tuple[tuple[str, ...], str], Server] = {}
+
+
+def _server(command: tuple[str, ...], name: str) -> Server:
+    if (command, name) not in _SERVERS:
+        _SERVERS[command, name] = Server(command)
+    return _SERVERS[command, name]
 
 
 @atexit.register
 def stop_programs() -> None:
     """End all processes. They serve one run after another, and start again when they are needed."""
-    for process in _PROCESSES.values():
-        process.stop()
+    for server in _SERVERS.values():
+        server.stop()
 
 
 class ProgramNode:
@@ -121,7 +113,10 @@ class ProgramNode:
         self.answers: dict[int, Callable[[int], None]] = {}
         self._requests: Requests = ()
         stored = json.loads(disk.get("json", "null"))
-        actions = self._call("start", name=name, peers=peers, disk=stored).actions or []
+        try:
+            actions = self._call("start", name=name, peers=peers, disk=stored).actions or []
+        except ProgramEnded as error:  # without a disk, no run of its Raft is the cause
+            raise (error if disk else ModelError(str(error))) from None
         self.extra_actions = tuple(action for action in actions if action != "read")
         self.has_reads = "read" in actions
 
@@ -138,7 +133,10 @@ class ProgramNode:
         self._call("receive", source=source, message=message)
 
     def state(self) -> Mapping[str, Any]:
-        return self._state
+        """Return the state. In Go, an empty list is ``null``."""
+        return (
+            self._state | {"entries": []} if self._state.get("entries", []) is None else self._state
+        )
 
     def __getattr__(self, name: str) -> Callable[..., object]:
         """Offer what the program has listed as its ``actions``."""
@@ -155,7 +153,7 @@ class ProgramNode:
 
     def _call(self, do: str, **fields: Any) -> Reply:
         self._requests += (msgspec.json.encode({"do": do, **fields}),)
-        reply = _process(self.command, self.name).reply(self._requests)
+        reply = _server(self.command, self.name).reply(self._requests)
         self._state, self.fingerprint = reply.state, reply.fingerprint
         for effect in reply.effects or ():
             if effect.store is not msgspec.UNSET:
@@ -168,15 +166,15 @@ class ProgramNode:
 
     def __getstate__(self) -> dict[str, Any]:
         if self.fingerprint is None:
-            raise ModelError(f'a search needs a "fingerprint" in each reply of {self.command[0]}')
+            raise ModelError(NO_FINGERPRINT.format(" ".join(self.command)))
         key = _text([self.fingerprint, self._state, dict(self.disk)])
-        _process(self.command, self.name).way_to.setdefault(key, self._requests)
+        _server(self.command, self.name).way_to.setdefault(key, self._requests)
         kept = {name: value for name, value in vars(self).items() if name[0] != "_"}
         return kept | {"fingerprint": key}
 
     def __setstate__(self, saved: dict[str, Any]) -> None:
         vars(self).update(saved)
-        self._requests = _process(self.command, self.name).way_to[self.fingerprint]
+        self._requests = _server(self.command, self.name).way_to[self.fingerprint]
         self.fingerprint, self._state, _ = json.loads(self.fingerprint)
 
 
