@@ -39,8 +39,9 @@ class Content:
 
     __slots__ = ("key", "value")
 
-    def __init__(self, value: Any) -> None:
-        self.value, self.key = value, contents(value)
+    def __init__(self, value: Any, key: Hashable = None) -> None:
+        """Take the value apart, unless it comes with a ``key`` that does the same."""
+        self.value, self.key = value, contents(value) if key is None else key
 
     def __hash__(self) -> int:
         return hash(self.key)

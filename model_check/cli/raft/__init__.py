@@ -12,4 +12,5 @@
 * ``replay``                       the steps that real nodes recorded
 * ``check_trace``                  a run of another implementation of Raft
 * ``foreign_node``, ``node_test``  ``--node``, and ``test-node``
+* ``rising_bounds``                the default search of ``--node``
 """

@@ -9,12 +9,13 @@ from inspect import signature
 from itertools import product
 from typing import Any
 
-from model_check.model import AllWhere, AnyFact, AnyStep
+from model_check.model import AllWhere, AnyFact, AnyStep, Property
 from model_check.raft.foreign_node.host import (
     HEARTBEAT,
     PROPOSE,
     STORE_FIRST,
     TIMEOUT,
+    Answer,
     Event,
     Host,
     Message,
@@ -23,7 +24,8 @@ from model_check.raft.foreign_node.host import (
 from model_check.raft.foreign_node.protocol import Start
 from model_check.raft.foreign_node.rules import Step, properties_of, step_of
 from model_check.raft.foreign_node.saving import Saver
-from model_check.raft.foreign_node.states import NodeState, changes, names_of, show, state_in
+from model_check.raft.foreign_node.states import NodeState, names_of, state_in
+from model_check.raft.foreign_node.texts import changes, show
 from model_check.raft.trace_checking.verdict import check_trace
 from spec.log import agreement, last_index
 from spec.properties.history_variables import Applied, Elected
@@ -63,6 +65,7 @@ class Record:
     after: NodeState
     crash: int | None = None
     """The crash point at which it has ended, if any."""
+    answers: Sequence[Answer] = ()
 
     @property
     def has_cut_log(self) -> bool:
@@ -96,6 +99,11 @@ class Cluster:
         self._new = [*self.packets]
         self._properties = properties_of(self.hosts["S1"], servers, rules=rules)
 
+    def close(self) -> None:
+        """End the nodes. The history stays."""
+        for host in self.hosts.values():
+            host.close()
+
     def leaders(self, group: Collection[str]) -> list[str]:
         """Return the nodes that believe to lead, the latest last."""
         found = (name for name in group if self.states[name].is_leader)
@@ -112,12 +120,12 @@ class Cluster:
 
     # --- Events ---------------------------------------------------------------------------------
 
-    def give(self, name: str, cause: str | Read | Packet) -> None:
-        """Give an event to a node. Raises ``Violation``, or what the node raises."""
+    def give(self, name: str, cause: str | Read | Packet) -> Record | None:
+        """Give a node an event, if possible. Raises ``Violation``, or what the node raises."""
         host, before, crash = self.hosts[name], self.states[name], self.crash_point()
         is_used_up = isinstance(cause, Packet) and not (self._duplicates or cause in self.delayed)
         if is_used_up or (cause == PROPOSE and not before.is_leader):
-            return
+            return None
         self.history.append(record := Record(len(self.history) + 1, name, cause, before, before))
         event: Event = cause.message if isinstance(cause, Packet) else cause
         if isinstance(cause, Packet):
@@ -132,11 +140,12 @@ class Cluster:
         self.packets += packets
         self._new += packets
         self.delayed |= dict.fromkeys(packets)
-        step = step_of(before, event, effects)
+        step, record.answers = step_of(before, event, effects), effects.answers
         record.after = self.states[name] = step.state
         self.committed = max(self.committed, step.state.commit)
         if step.facts or step.state.line != before.line:
-            self._check(step)
+            self._check(before, step)
+        return record
 
     def read(self, name: str) -> None:
         self.give(name, Read(self.committed))
@@ -156,19 +165,22 @@ class Cluster:
 
     # --- Safety ---------------------------------------------------------------------------------
 
-    def _check(self, step: Step) -> None:
+    def _check(self, before: NodeState, step: Step) -> None:
         new = [fact for fact in step.facts if fact not in self.facts[type(fact)]]
         for fact in new:
             self.facts[type(fact)][fact] = None
         for prop in self._properties:
-            for values in self._arguments(prop.over, step, new):
+            for values in self._arguments(prop, before, step, new):
                 if prop.predicate(*values) is False:
                     named = zip(signature(prop.predicate).parameters, values, strict=True)
                     lines = [prop.sentence, *(f"{name} = {show(value)}" for name, value in named)]
                     raise Violation("\n  ".join([f"{prop.full_name} is violated.", *lines]))
 
-    def _arguments(self, over: Sequence[Any], step: Step, new: list[Any]) -> Iterator[Any]:
+    def _arguments(
+        self, prop: Property, before: NodeState, step: Step, new: list[Any]
+    ) -> Iterator[Any]:
         """Yield the arguments of a property that a step may have changed."""
+        over: Sequence[Any] = prop.over
         if isinstance(over[0], AnyStep):
             yield step.step
             return
@@ -180,7 +192,10 @@ class Cluster:
                     related = (node for node in self.states.values() if relation(value, node))
                     yield value, frozenset(node.server.server_id for node in related)
             return
-        for place, q in enumerate(over):
+        views = getattr(prop.predicate, "views", [None] * len(over))
+        for place, (q, view) in enumerate(zip(over, views, strict=True)):
+            if view and view(before) is view(step.state):
+                continue
             changed = [*filter(q.takes, new)] if type(q) is AnyFact else [step.state]
             for values in product(*every[:place], changed, *every[place + 1 :]):
                 if len(values) == 1 or values[0] is not values[1]:
@@ -212,11 +227,29 @@ class Cluster:
         among = "" if len(group) == len(self.names) else f" among {', '.join(group)}"
         raise Stall(f"No progress{among}, although no message is lost: {self._why_stuck(group)}")
 
-    def replace_leader(self) -> None:
-        """Require that the others go on without their leader, if they are a majority."""
+    def use_everything(self) -> None:
+        """Require without faults a command, an answered read, and progress without the leader."""
+        self.recover(self.names)
+        if self.hosts["S1"].has_reads:
+            self._await_a_read()
+        for name, host in self.hosts.items():
+            for action in host.extra_actions:
+                self.give(name, action)
+        self.recover(self.names)
         others = [name for name in self.names if name not in self.leaders(self.names)[-1:]]
         if 2 * len(others) > len(self.names):
             self.recover(others)
+
+    def _await_a_read(self) -> None:
+        self.calm = len(self.history), ()
+        for _ in range(PATIENCE):
+            for name in self.names:
+                self.read(name)
+                self.give(name, HEARTBEAT)
+            self.exchange(self.names)
+            if self.facts[Answer]:
+                return
+        raise Stall("No read is answered, although no message is lost: nobody calls answer(index)")
 
     def _is_in_contact(self, name: str, recent: Sequence[Record]) -> bool:
         """Return whether a real election timer would be reset by these events."""
@@ -277,3 +310,4 @@ def _rows(record: Record) -> Iterator[str]:
     if record.crash is not None:
         yield f"{'':8}{node} crashes before its last write, and restarts"
     yield from (f"{'':8}{node} {change}" for change in changes(record.before, record.after))
+    yield from (f"{'':8}{node} calls {show(answer)}" for answer in record.answers)

@@ -11,13 +11,15 @@ from typing import Any, NamedTuple
 
 from model_check.core.errors import ModelError, ask, definition_of, first_line
 from model_check.core.values import kind_of, written
-from model_check.raft.foreign_node.protocol import RaftNode, Start
+from model_check.raft.foreign_node.protocol import Start
 from model_check.raft.foreign_node.saving import Saved, Saver, Unsavable, text_of
 from model_check.raft.foreign_node.states import NodeState, line_of, names_of, state_in
 
 METHODS = "election_timeout", "heartbeat", "propose", "receive", "state"
-TIMEOUT, HEARTBEAT, PROPOSE, RESTART = "election timeout", "heartbeat", "propose", "crash, restart"
+EVENTS = "election timeout", "heartbeat", "propose", "crash, restart"
+TIMEOUT, HEARTBEAT, PROPOSE, RESTART = EVENTS
 LEAVE_OUT = "move it to the code around the node, or leave it out in __getstate__"
+OTHER_READ = "read() is called only if its one parameter is named answer"
 STORE_FIRST = (
     "A node may crash after any write or message. Store before you send, and store what belongs\n"
     "together in one disk.update(). If your driver does that for the node, say so in its class:\n"
@@ -65,7 +67,7 @@ def _kind_of(message: object) -> str:
 
 
 Event = str | Message | Read
-"""A string is one of the four above, or the name of one of the node's ``extra_actions``."""
+"""A string is one of the ``EVENTS``, or the name of one of the node's ``extra_actions``."""
 Sent = tuple[tuple[str, Message], ...]
 
 
@@ -157,7 +159,7 @@ class Host:
         for function in send, answer, note_progress, copy:
             saver.keep(function.__name__, function)
         self._send, self._answer, self.disk = send, answer, Disk(copy, note_progress)
-        self.node: RaftNode
+        self.node: Any = None
 
     def install(self) -> Effects:
         """Start the node for the first time, and note what it offers."""
@@ -171,6 +173,7 @@ class Host:
                 raise ModelError(f"{needs}; it takes {', '.join(METHODS)}")
         read = getattr(self.node, "read", None)  # many nodes have one for their own clients
         self.has_reads = callable(read) and [*signature(read).parameters] == ["answer"]
+        self.has_other_read = callable(read) and not self.has_reads
         self._is_atomic |= getattr(self.node, "stores_before_sending", False)
         effects = Effects(ask("state() raised", self._line), tuple(self._sent))
         self.has_votes = '"vote":' in effects.line
@@ -180,9 +183,13 @@ class Host:
     def call(self, state: NodeState, event: Event, *, may_crash: bool = False) -> Effects:
         """Give an event to the node, which is in this state."""
         self._sent, self._answers = [], []
-        self._sent_with = sent_with = {} if may_crash and not self._is_atomic else None
-        self._dispatch(state, event)
-        self._sent_with, sent, points = None, tuple(self._sent), ()
+        sent_with: dict[Saved, int] = {}
+        self._sent_with = sent_with if may_crash and not self._is_atomic else None
+        try:
+            self._dispatch(state, event)
+        finally:
+            self._sent_with = None
+        sent, points = tuple(self._sent), tuple[CrashPoint, ...]()
         if sent_with and not self._is_atomic:
             sent_with.pop(self.save(self.disk, "disk"), None)
             points = tuple(CrashPoint(disk, sent[:count]) for disk, count in sent_with.items())
@@ -195,7 +202,7 @@ class Host:
         return Effects(self._line(), tuple(self._sent), has_crashed=True)
 
     def _dispatch(self, state: NodeState, event: Event) -> None:
-        node: Any = self.node
+        node = self.node
         if isinstance(event, Message):
             node.receive(event.source, self.restore(event.saved))
         elif isinstance(event, Read):
@@ -207,7 +214,13 @@ class Host:
         else:
             getattr(node, event.replace(" ", "_"))()
 
+    def close(self) -> None:
+        """End what a node with asyncio runs in the background. It writes and sends nothing."""
+        if end_tasks := getattr(type(self.node), "_end_tasks", None):
+            end_tasks(self.node)
+
     def _restart(self) -> None:
+        self.close()
         peers = [name for name in self._names if name != self.name]
         self.node = self._start(self.name, peers, self.disk, self._send)
 

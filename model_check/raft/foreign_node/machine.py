@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import closing
 from functools import partial, wraps
 from typing import Any, ClassVar
 
@@ -16,18 +16,18 @@ from hypothesis.control import current_build_context
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from model_check.core.errors import ModelError
-from model_check.raft.foreign_node.cluster import Cluster, Stall, Violation
+from model_check.raft.foreign_node.cluster import Cluster
 from model_check.raft.foreign_node.faults import Faults
-from model_check.raft.foreign_node.host import Answer
+from model_check.raft.foreign_node.host import OTHER_READ, Answer
 from model_check.raft.foreign_node.protocol import Start
-from model_check.raft.foreign_node.rules import CommandCommitted
+from model_check.raft.foreign_node.rules import ActionTaken, CommandCommitted
 from model_check.raft.foreign_node.shrinking import Failure
 from spec.log import base_index
 
 SIZES = 3, 5
 """Some mistakes in counting do no harm among three servers."""
 SEEDS = st.integers(0, 1 << 32)
-EXAMPLES, STEPS = 250, 20
+EXAMPLES, STEPS = 200, 20
 
 
 class NodeMachine(RuleBasedStateMachine):
@@ -37,54 +37,59 @@ class NodeMachine(RuleBasedStateMachine):
     new_cluster: ClassVar[Callable[[int], Cluster]]
     reached: ClassVar[Counter[str]]
     """How many examples have reached each situation."""
+    failures: ClassVar[dict[tuple[int, ...], Failure]]
+    """By the seeds of their example. Its replay may pass, if the node is not deterministic."""
 
     def __init__(self) -> None:
         super().__init__()
         self._outer_exception = sys.exception()
-        self._faults: Faults | None = None
+        self._seeds: list[int] = []
+        self._failure: Failure | None = None
         self.cluster: Cluster
+        self._faults: Faults
 
     @initialize(seed=SEEDS)
     def begin(self, seed: int) -> None:
         servers = self.sizes[seed % len(self.sizes)]
         self.cluster = type(self).new_cluster(servers)
-        if not self.reached:  # so that even one example has a command, and a later leader
-            with self._reporting():
-                self.cluster.recover(self.cluster.names)
-                self.cluster.replace_leader()
+        self._seeds.append(seed)
+        if not self.reached:  # so that even one example asks the whole question
+            self._run(self.cluster.use_everything)
+            self.cluster.close()
             self.cluster = type(self).new_cluster(servers)
         self._faults = Faults(self.cluster, seed)
 
     @rule(seed=SEEDS)
     def step(self, seed: int) -> None:
-        assert self._faults
-        with self._reporting():
-            self._faults.step(seed)
+        self._seeds.append(seed)
+        self._run(partial(self._faults.step, seed))
 
     def teardown(self) -> None:
-        """Require progress, unless an exception has ended the example."""
-        if self._faults and sys.exception() is self._outer_exception:
+        """Require progress, and report a failure. Shrink only the one that Hypothesis shows."""
+        if not self._seeds:
+            return
+        with closing(self.cluster):
+            if sys.exception() is not self._outer_exception:
+                return
             reached = _reached(self.cluster)
-            with self._reporting():
-                self._faults.end()
-            self.reached.update(reached)
+            self._run(self._faults.end)
+        if self._failure:
+            self.failures.setdefault(tuple(self._seeds), self._failure)
+        if failure := self.failures.get(tuple(self._seeds)):
+            if current_build_context().is_final:
+                failure.shrink()
+            raise failure.with_timeline()
+        self.reached.update(reached)
 
-    @contextmanager
-    def _reporting(self) -> Iterator[None]:
-        """Add the timeline to an error. Shrink it only in the run that Hypothesis reports."""
+    def _run(self, events: Callable[[], None]) -> None:
+        """Let events happen, unless the example has failed."""
         try:
-            yield
+            if not self._failure:
+                events()
         except ModelError:
             raise
         except Exception as error:
-            failure = Failure(self.cluster, error, type(self).new_cluster)
-            if current_build_context().is_final:
-                failure.shrink()
-            timeline = failure.cluster.timeline(failure.error)
-            if isinstance(error, Violation | Stall):
-                raise type(error)(f"{failure.error}\n\n{timeline}") from None
-            error.add_note(timeline)
-            raise
+            self._failure = Failure(self.cluster, error, type(self).new_cluster)
 
     @classmethod
     def run(cls, seed: int, examples: int | None = None) -> None:
@@ -100,15 +105,19 @@ class NodeMachine(RuleBasedStateMachine):
 
 def _reached(cluster: Cluster) -> dict[str, int]:
     records, terms = cluster.history, len(cluster.facts[CommandCommitted])
-    return {
+    host, taken = cluster.hosts["S1"], cluster.facts[ActionTaken]
+    found: dict[str, int] = {
         "examples have passed. After its faults, each committed a command on every node.": 1,
         "committed a command during the faults": terms > 0,
         "committed commands in several terms": terms > 1,
         "replaced an entry in a log": any(r.has_cut_log for r in records),
         "crashed a node before its last write": any(r.crash is not None for r in records),
         "had a snapshot": any(base_index(state.log) for state in cluster.states.values()),
-        "answered a read": bool(cluster.facts[Answer]),
     }
+    if host.has_reads or host.has_other_read:
+        why = f": {OTHER_READ}" * host.has_other_read
+        found[f"answered a read{why}"] = bool(cluster.facts[Answer])
+    return found | {f"called {name}()": ActionTaken(name) in taken for name in host.extra_actions}
 
 
 def raft_machine(
@@ -122,10 +131,11 @@ def raft_machine(
     """
     if servers is not None and servers < 1:
         raise ValueError(f"servers must be at least 1, not {servers}")
-    variables = {
+    variables: dict[str, object] = {
         "sizes": (servers,) if servers else SIZES,
         "new_cluster": staticmethod(partial(Cluster, start, rules=rules, duplicates=duplicates)),
         "reached": Counter(),
+        "failures": {},
     }
     machine: type[NodeMachine] = type(
         f"{getattr(start, '__name__', 'Raft')}Machine", (NodeMachine,), variables
@@ -136,6 +146,7 @@ def raft_machine(
     @wraps(run)
     def run_and_summarise(test: object) -> None:
         machine.reached.clear()
+        machine.failures.clear()
         run(test)
         print(machine.summary())
 

@@ -11,12 +11,22 @@ from typing import Any
 from model_check.core.errors import ModelError
 from model_check.core.properties import on_views
 from model_check.model import AllWhere, AnyFact, AnyState, AnyStep, Outcome, Property
-from model_check.raft.foreign_node.host import PROPOSE, Answer, Effects, Event, Host, Message, Read
+from model_check.raft.foreign_node.host import (
+    EVENTS,
+    PROPOSE,
+    Answer,
+    Effects,
+    Event,
+    Host,
+    Message,
+    Read,
+)
 from model_check.raft.foreign_node.states import Machine, NodeState, id_of, state_in
 from model_check.raft.trace_checking import elections
 from model_check.raft.trace_checking.comparisons import Candidacy, Vote, Voters
 from model_check.raft.trace_checking.rules import verdicts_on_step
 from model_check.raft.trace_checking.verdict import NODE_RULES, PROPERTIES
+from spec._util.fast_replace import replace
 from spec.invariants import election_safety
 from spec.log import agreement, last_index
 from spec.properties.history_variables import Applied, Committed, Elected, contains, facts, leads_on
@@ -32,6 +42,13 @@ class CommandCommitted:
     term: int
 
 
+@dataclass(frozen=True, slots=True)
+class ActionTaken:
+    """One of a node's ``extra_actions`` was called."""
+
+    name: str
+
+
 def step_of(state: NodeState, event: Event, effects: Effects) -> Step:
     """Return the step in which a node in a state has got an event."""
     reported = state_in(effects.line)
@@ -42,6 +59,8 @@ def step_of(state: NodeState, event: Event, effects: Effects) -> Step:
         raise ModelError("a leader commits only an entry of term 0: leave a dummy out of state()")
     if not effects.has_crashed:  # half a write may look like a vote
         found += _ballots(before, after)
+    if isinstance(event, str) and event not in EVENTS:
+        found.append(ActionTaken(event))
     if reported.machine and reported.machine != state.machine:
         found.append(reported.machine)
     proposed = state.next_index if event == PROPOSE else state.proposed
@@ -153,4 +172,5 @@ def _of_steps(name: str) -> Property:
 
 @lru_cache(1 << 16)
 def _verdicts(before: str, after: str) -> dict[str, bool | None]:
-    return verdicts_on_step(state_in(before).server, state_in(after).server)
+    old, new = state_in(before).server, state_in(after).server
+    return verdicts_on_step(old, replace(new, log=replace(new.log)))  # a shared log is skipped

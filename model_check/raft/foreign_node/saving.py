@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from enum import Enum
 from functools import partial
@@ -22,6 +22,8 @@ Saved = Any
 """A plain value, or a tuple that begins with its kind: a container, ``object``, or one of these."""
 SEEN, SAME, CONSTANT = range(3)
 """A second reference to an object; one that needs no copy; and one of a module or a class."""
+Seen = dict[int, tuple[int, object]]
+"""The objects that were met, by their ``id``, each with its number."""
 UNCOPIED = bool, float, type, Enum, ModuleType, logging.Logger
 
 
@@ -76,13 +78,13 @@ class Saver:
                 return name
         return ""
 
-    def save(self, value: Any, seen: dict[int, tuple[int, object]] | None = None) -> Saved:
+    def save(self, value: Any, seen: Seen | None = None) -> Saved:
         """Return a value as nested tuples. Raises ``Unsavable``."""
         kind, seen = type(value), {} if seen is None else seen
         if kind in PLAIN:
             return value
         if kind is tuple or (isinstance(value, tuple) and hasattr(value, "_fields")):
-            return tuple, kind, tuple([self.save(item, seen) for item in value])
+            return tuple, kind, self._save_all(value, seen)
         if id(value) in seen:
             return SEEN, seen[id(value)][0]
         if kind not in (list, dict, set):
@@ -95,24 +97,31 @@ class Saver:
             return CONSTANT, id(value), self._constants[id(value)][0]
         return self._save_new(value, seen)
 
-    def _save_new(self, value: Any, seen: dict[int, tuple[int, object]]) -> Saved:
+    def _save_new(self, value: Any, seen: Seen) -> Saved:
         kind = type(value)
         seen[id(value)] = len(seen), value  # which keeps a temporary object's ID from being reused
         if kind is list:
-            return list, tuple([self.save(item, seen) for item in value])
+            return list, self._save_all(value, seen)
         if kind is set or kind is frozenset:
-            return kind, tuple([self.save(item, seen) for item in sorted(value, key=repr)])
+            return kind, self._save_all(sorted(value, key=repr), seen)
         if kind is dict:
             pairs = []
             for key, item in value.items():
                 try:
-                    pairs.append((self.save(key, seen), self.save(item, seen)))
+                    saved_key = key if type(key) in PLAIN else self.save(key, seen)
+                    pairs.append(
+                        (saved_key, item if type(item) in PLAIN else self.save(item, seen))
+                    )
                 except Unsavable as error:
                     error.place = _step(key) + error.place
                     raise
             return dict, tuple(pairs)
         make, *parts = self._recipe(value)
-        return object, make, kind, *[self.save(part, seen) for part in parts]
+        return object, make, kind, *self._save_all(parts, seen)
+
+    def _save_all(self, items: Iterable[Any], seen: Seen) -> tuple[Saved, ...]:
+        # Most items are plain, and a call for each would double the time of a search.
+        return tuple([item if type(item) in PLAIN else self.save(item, seen) for item in items])
 
     def _recipe(self, value: Any) -> tuple[Any, ...]:
         """Return a function that makes an object; its arguments, state, items and pairs."""
@@ -142,16 +151,16 @@ class Saver:
             return saved
         kind, made = saved[0], [] if made is None else made
         if kind is tuple:
-            return tuple.__new__(saved[1], [self.restore(item, made) for item in saved[2]])
+            return tuple.__new__(saved[1], self._restore_all(saved[2], made))
         if kind is dict:
             made.append(value := dict[Any, Any]())
             for key, item in saved[1]:
-                key = self.restore(key, made)
-                value[key] = self.restore(item, made)
+                key = self.restore(key, made) if type(key) is tuple else key
+                value[key] = self.restore(item, made) if type(item) is tuple else item
             return value
         if kind is list:
             made.append(items := list[Any]())
-            items += [self.restore(item, made) for item in saved[1]]
+            items += self._restore_all(saved[1], made)
             return items
         if kind == SEEN:
             return made[saved[1]]
@@ -159,14 +168,17 @@ class Saver:
             return saved[2] if kind == SAME else self._constants[saved[1]][1]
         return self._restore_new(saved, made)
 
+    def _restore_all(self, items: Iterable[Saved], made: list[Any]) -> list[Any]:
+        return [self.restore(item, made) if type(item) is tuple else item for item in items]
+
     def _restore_new(self, saved: Saved, made: list[Any]) -> Any:
         number = len(made)
         made.append(None)
         if saved[0] is not object:
-            made[number] = saved[0]([self.restore(item, made) for item in saved[1]])
+            made[number] = saved[0](self._restore_all(saved[1], made))
             return made[number]
         value = made[number] = saved[1](*self.restore(saved[3], made))
-        state, items, pairs = [self.restore(part, made) for part in saved[4:]]
+        state, items, pairs = self._restore_all(saved[4:], made)
         if state is not None and hasattr(type(value), "__setstate__"):
             value.__setstate__(state)
         elif state is not None:

@@ -29,6 +29,14 @@ class Failure:
         """The events that a replay must repeat. Those of a stall follow by themselves."""
         return self.cluster.history[: self.cluster.calm[0] if type(self.error) is Stall else None]
 
+    def with_timeline(self) -> Exception:
+        """Return the error with the events that have led to it."""
+        error, timeline = self.error, self.cluster.timeline(self.error)
+        if isinstance(error, Violation | Stall):
+            return type(error)(f"{error}\n\n{timeline}")
+        error.__notes__ = [timeline]
+        return error
+
     def shrink(self) -> None:
         size = len(self._records) // 2
         while size > 1:
@@ -74,6 +82,7 @@ class Failure:
         except Exception as error:
             if _kind(error) == _kind(self.error):
                 self.cluster, self.error = cluster, error
+        cluster.close()
         self._budget -= len(cluster.history)
         return self.cluster is cluster
 

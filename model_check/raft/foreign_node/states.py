@@ -10,10 +10,7 @@ from typing import Any
 import msgspec
 
 from model_check.core.errors import ModelError
-from model_check.core.values import written
-from model_check.raft.foreign_node.saving import Saved
-from model_check.raft.model import diagram_style
-from model_check.raft.model.value_formatting import show_in_raft
+from model_check.core.values import Content, written
 from model_check.raft.trace_checking.lines import FIELDS, Reader, UnreadableTrace
 from model_check.raft.trace_checking.nodes import Nodes
 from spec._util.fast_replace import replace
@@ -55,7 +52,7 @@ class NodeState:
     """How many reads have changed the node. Only a search counts them, to bound them."""
     to_itself: frozenset[Any] = frozenset()
     """In a search, whose network connects only different nodes: what it has sent to itself."""
-    saved: Saved = None
+    saved: Content | None = None
     """In a search, the node itself with its disk."""
 
     @property
@@ -117,32 +114,18 @@ def state_in(line: str) -> NodeState:
     except UnreadableTrace as error:
         raise ModelError(f"state() gives {line}: {str(error).partition(': ')[2]}") from None
     role = CANDIDATE if str(change.role).lower() == "candidate" else server.role
-    server = replace(server, server_id=id_of(change.node), role=role)
-    if "machine" not in (fields := msgspec.json.decode(line)):
+    fields = msgspec.json.decode(line)
+    text = msgspec.json.encode([fields["snapshot"], fields["from"], fields["entries"]])
+    log = _first_of(Content(server.log, key=text))
+    server = replace(server, server_id=id_of(change.node), role=role, log=log)
+    if "machine" not in fields:
         return NodeState(line, server)
     applied = server.commit_index if change.applied is None else change.applied
     contents = msgspec.json.encode(fields["machine"]).decode()
     return NodeState(line, server, Machine(applied, contents))
 
 
-def show(value: object) -> str:
-    """Format a state, a fact or a set of servers."""
-    match value:
-        case NodeState(server=server, machine=machine):
-            return (
-                f"S{server.server_id}: {value.role}, term {value.term}, vote {value.vote}, "
-                f"log {show_in_raft(value.log)}, commit {value.commit}"
-            ) + (f", machine {machine.contents}" if machine else "")
-        case frozenset():
-            return show_in_raft(frozenset(f"S{server}" for server in value))
-        case _:
-            return show_in_raft(value).replace(", configuration={}", "")
-
-
-def changes(before: NodeState, after: NodeState) -> list[str]:
-    """Describe how a node has changed, in the paper's terms."""
-    old, new = (
-        replace(state.server, voted_for=state.vote and id_of(state.vote))
-        for state in (before, after)
-    )
-    return diagram_style.changes(old, new, show_in_raft)
+@lru_cache(1 << 16)
+def _first_of(same: Content) -> Any:
+    """Return one object for equal values, so that the rules see at once what has not changed."""
+    return same.value

@@ -3,72 +3,81 @@
 from __future__ import annotations
 
 import asyncio
-import atexit
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
-from typing import Any
+from selectors import SelectSelector
+from typing import Any, cast
 
+from model_check.core.errors import ModelError
 from model_check.raft.foreign_node.protocol import Send
 
 MOST_TIMERS = 100
 """An event lets so many timers expire, if none of them has an effect."""
+MOST_TURNS = 100_000
+"""After so many turns of a loop, some task should wait for a timer or a message."""
 
 
-class _Loop(asyncio.BaseEventLoop):
+class _Clock(SelectSelector):
+    """A selector that never waits. Its timeout tells when the loop's next timer is due."""
+
+    def __init__(self, stop: Callable[[], None]) -> None:
+        super().__init__()
+        self.now = self.next_timer = 0.0
+        self.turns, self._stop = 0, stop
+
+    def select(self, timeout: float | None = None) -> list[Any]:
+        self.turns += 1
+        if timeout != 0 or self.turns > MOST_TURNS:
+            self.next_timer = self.now + (timeout or 0)
+            self._stop()
+        return []
+
+
+class _Loop(asyncio.SelectorEventLoop):
     """An event loop without sockets and threads, which never waits."""
 
-    _ready: list[asyncio.Handle]
-    _scheduled: list[asyncio.TimerHandle]
-
     def __init__(self) -> None:
-        super().__init__()
-        self._selector, self._now, self.errors = self, 0.0, list[BaseException]()
+        self._clock, self._errors = _Clock(self.stop), list[BaseException]()
+        super().__init__(self._clock)
+        self.set_exception_handler(self._note)
 
     def time(self) -> float:
-        return self._now
+        return self._clock.now
 
-    def select(self, _: object = None) -> None:
-        """Find no socket that is ready."""
-
-    _process_events = _write_to_self = __del__ = select
-
-    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:  # type: ignore[override]
         (future := self.create_future()).set_result(func(*args))
         return future
 
-    def call_exception_handler(self, context: dict[str, Any]) -> None:
-        self.errors += filter(None, [context.get("exception")])
+    def _note(self, _: object, context: dict[str, Any]) -> None:
+        self._errors += filter(None, [context.get("exception")])
 
     def settle(self) -> None:
         """Run until every task waits. Raise an error that no task has handled."""
-        self.call_soon(self.stop)
+        self._clock.turns = 0
         self.run_forever()
-        while self._ready and not self.errors:
-            self.stop()
-            self.run_forever()
-        if self.errors:
-            raise self.errors[0]
+        if self._errors:
+            raise self._errors[0]
+        if self._clock.turns > MOST_TURNS:
+            raise ModelError("a task of the node never waits for a timer or a message")
 
     def expire_next_timer(self) -> None:
-        due = (timer.when() for timer in self._scheduled if not timer.cancelled())
-        self._now = max(self._now, min(due, default=0))
+        self._clock.now = self._clock.next_timer
         self.settle()
 
-    def end_tasks(self) -> None:
+    def end(self) -> None:
         """End all tasks now. The garbage collector would do that at any time, with warnings."""
-        task: Any
+        for _ in range(MOST_TIMERS):  # a task may catch its cancellation, or start another one
+            if not (tasks := asyncio.all_tasks(self)):
+                break
+            for task in tasks:
+                task.cancel()
+            with suppress(Exception):  # the node has crashed, so its errors do not count
+                self.settle()
         for task in asyncio.all_tasks(self):
-            task._log_destroy_pending = False
-            for _ in range(MOST_TIMERS):  # it may catch the exception, and await again
-                with suppress(Exception):
-                    task.get_coro().close()
-                    break
-
-
-_LOOPS: dict[str, _Loop] = {}
-"""The loop of the latest node with each name."""
-atexit.register(lambda: [loop.end_tasks() for loop in _LOOPS.values()])
+            with suppress(Exception):
+                cast("Coroutine[Any, Any, Any]", task.get_coro()).close()
+        self.close()
 
 
 class AsyncNode(ABC):
@@ -77,16 +86,23 @@ class AsyncNode(ABC):
     call_timeout_s = 1.0
 
     def __init__(self, name: str, peers: list[str], disk: dict[str, Any], send: Send) -> None:
-        if name in _LOOPS:  # it has crashed, so nothing that it still writes is stored
-            stored = dict(disk)
-            _LOOPS[name].end_tasks()
-            disk.clear()
-            disk.update(stored)
         self.name, self.peers, self.disk, self._send = name, peers, disk, send
-        self._loop = _LOOPS[name] = _Loop()
+        self._loop = _Loop()
         self._calls: list[asyncio.Future[Any]] = []
         self._boot = disk["boots"] = disk.get("boots", 0) + 1
-        self._run(self.start())
+        try:
+            self._run(self.start())
+        except BaseException:  # no host gets this node
+            self._end_tasks()
+            raise
+
+    def _end_tasks(self) -> None:
+        """Crash. What the tasks write or send while they are cancelled is lost."""
+        if not self._loop.is_closed():
+            stored, self._send = dict(self.disk), lambda *_: None
+            self._loop.end()
+            dict.clear(self.disk)
+            dict.update(self.disk, stored)
 
     @abstractmethod
     async def start(self) -> None:
