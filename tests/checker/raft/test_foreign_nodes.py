@@ -5,26 +5,25 @@ from __future__ import annotations
 import logging
 import pickle
 import runpy
-import shutil
-import sys
+import time
 from collections import OrderedDict, deque
 from importlib.util import module_from_spec, spec_from_file_location
-from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+import model_check
 from examples.my_raft import MyNode
 from model_check import ModelError, RaftNode
 from model_check.cli.command_line import main
 from model_check.cli.common_flags import parse
 from model_check.cli.explore import Options, explorer_of, flags
-from model_check.cli.raft import foreign_node
-from model_check.raft.foreign_node.program import stop_programs
-from model_check.raft.foreign_node.saving import Saver
+from model_check.cli.raft import rising_bounds
+from model_check.raft.foreign_node.model import NodeModel
+from model_check.raft.foreign_node.saving import Saver, text_of
 from model_check.testing import raft_machine
-from tests.support.checker import foreign_nodes
+from tests.support.checker import foreign_nodes, full_raft, full_raft_bugs
 from tests.support.checker.foreign_nodes import BUGS, EMPTY_HEARTBEATS, OWN_TAIL, edited
 
 EXAMPLE = "examples.my_raft:MyNode"
@@ -45,10 +44,14 @@ def run_machine(node, examples=300, **options):
     return machine
 
 
-def node_with(folder, *patches):
-    spec = spec_from_file_location("node", edited(folder, *patches))
+def module_of(file):
+    spec = spec_from_file_location("node", file)
     spec.loader.exec_module(module := module_from_spec(spec))
-    return module.MyNode
+    return module
+
+
+def node_with(folder, *patches):
+    return module_of(edited(folder, *patches)).MyNode
 
 
 def check(capsys, node, *more):
@@ -71,6 +74,13 @@ def test_the_example_has_the_methods_of_the_protocol():
 @pytest.mark.parametrize("node", [MyNode, *(getattr(foreign_nodes, name) for name in STYLES)])
 def test_a_correct_node_passes_the_stateful_test(node):
     run_machine(node, examples=30)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("examples", [10, pytest.param(2000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("node", full_raft.STYLES)
+def test_no_optimisation_raises_a_false_alarm(node, examples):
+    run_machine(node, examples)
 
 
 @pytest.mark.slow
@@ -113,6 +123,23 @@ def test_the_stateful_test_finds_each_bug(bug, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
+    ("style", "patches"),
+    [
+        pytest.param(style, patches, id=name)
+        for style, bugs in full_raft_bugs.BY_STYLE.items()
+        for name, patches in bugs.items()
+        if name not in full_raft_bugs.NOT_FOUND
+    ],
+)
+def test_the_stateful_test_finds_each_bug_of_a_full_node(style, patches, tmp_path, monkeypatch):
+    monkeypatch.setattr("model_check.raft.foreign_node.shrinking.MOST_EVENTS", 0)
+    node = getattr(module_of(edited(tmp_path, *patches, module=full_raft)), style)
+    with pytest.raises((AssertionError, IndexError), match="Timeline"):
+        run_machine(node, examples=1000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
     ("bug", "bounds", "violated"),
     [
         ("the vote is not saved", "", "one_vote_per_term"),
@@ -148,6 +175,22 @@ def test_a_failure_is_shrunk_to_a_short_timeline(tmp_path):
     assert "One vote a term" in heading
     assert timeline.endswith("forgets its vote")
     assert len(timeline.splitlines()) < 25
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "words"),
+    [
+        ("a longer or a later log gets the vote", "; its log ended with entry"),
+        ("a read does not wait for the no-op", "calls answer("),
+        ("a snapshot leaves the state machine", "<snapshot up to "),
+    ],
+)
+def test_a_failure_reads_in_the_terms_of_the_node(bug, words, tmp_path):
+    file = edited(tmp_path, *full_raft_bugs.OF_THE_PAPER[bug], module=full_raft)
+    with pytest.raises(AssertionError) as failure:
+        run_machine(module_of(file).Full)
+    assert words in str(failure.value)
 
 
 def test_an_exception_is_a_counterexample(tmp_path, capsys):
@@ -242,16 +285,53 @@ def test_a_no_op_leaves_room_for_a_command(capsys):
     assert (code, "never seen: a committed command" in text) == (3, True)
 
 
-def test_one_term_is_no_verdict_by_default(capsys):
-    code, text = check(capsys, EXAMPLE, "--max-states", "5000", "--quiet")
+def test_one_term_is_no_verdict_by_default(capsys, monkeypatch):
+    monkeypatch.setattr(rising_bounds, "FOR_A_VERDICT", rising_bounds.Budget(10**6, 1000))
+    code, text = check(capsys, EXAMPLE, "--quiet")
     assert (code, "only one term was exhausted" in text) == (3, True), text
 
 
 @pytest.mark.slow
-def test_the_verdict_names_the_largest_exhausted_bounds(capsys, monkeypatch):
-    monkeypatch.setattr(foreign_node, "BUDGET_S", 600)
-    code, text = check(capsys, EXAMPLE, "--max-states", "200000", "--quiet")
-    assert (code, text.strip().endswith("row) 2, entries in a log 1")) == (0, True), text
+def test_the_default_verdict_names_its_bounds_and_depends_on_no_machine(capsys, monkeypatch):
+    def verdict(*more):
+        code, text = check(capsys, EXAMPLE, *more)
+        assert "reached: a committed command, a later leader" in text
+        return code, text.partition("\nholds")[2].splitlines()[0]
+
+    bounds = "terms 2, entries in a log 1; and terms 2, entries in a log 2, candidates S1 and S2"
+    code, text = verdict("--workers", "2")
+    assert (code, f"the bounds: servers 3; {bounds} in turn" in text) == (0, True), text
+    monkeypatch.setattr(time, "process_time", lambda real=time.process_time: 50 * real())
+    assert verdict("--workers", "1") == (code, text)
+
+
+@pytest.mark.slow
+def test_a_node_with_a_no_op_and_pre_vote_holds_by_default(capsys):
+    code, text = check(capsys, f"{full_raft.__name__}:PreVote")
+    assert (code, "reached: a committed command, a later leader" in text) == (0, True), text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", ["a refusal counts as a vote", "a pre-vote counts in the election"]
+)
+def test_the_default_search_finds_a_bug_in_a_node_with_pre_vote(name, tmp_path, capsys):
+    file = edited(tmp_path, *full_raft_bugs.OF_ALL_SWITCHES[name], module=full_raft)
+    assert check(capsys, f"{file}:PreVote")[0] == 12
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("node", [MyNode, full_raft.CheckQuorum, full_raft.Snapshots])
+def test_cores_lose_no_state_of_a_node(node):
+    def states(search):
+        seen = set()
+        model = NodeModel(node, 3, 1, 1)
+        calls = model.nodes.calls
+        model.nodes.calls = lambda *step: seen.add(step[1].saved.value[1][0]) or calls(*step)
+        assert model_check.check(search(model), workers=1).is_exhausted
+        return {text_of(each[1]) for each in seen}
+
+    assert states(lambda model: model) >= states(NodeModel.without_shortcuts)
 
 
 # --- Optional methods ---------------------------------------------------------------------------
@@ -265,64 +345,40 @@ def test_what_clients_see_is_checked(name, violated, capsys):
     fails_in_both(f"{foreign_nodes.__name__}:{name}", f"({violated}) is violated", capsys)
 
 
-def test_a_read_of_another_kind_is_left_alone(tmp_path):
-    patch = "    def become", "    def read(self, key):\n        raise KeyError\n\n    def become"
-    run_machine(node_with(tmp_path, patch), examples=3)
+def with_methods(folder, text):
+    return edited(folder, ("    def become", f"    {text}\n\n    def become"))
 
 
-# --- Programs, and asyncio ----------------------------------------------------------------------
-
-needs_node = pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
-
-
-@pytest.fixture(autouse=True)
-def _stop_programs():
-    yield
-    stop_programs()
+def both_tools(capsys, file):
+    """Return the exit codes and the output of a short test, and of a small search."""
+    tested = main(["test-node", f"{file}:MyNode", "--examples", "1"]), capsys.readouterr().out
+    return zip(tested, check(capsys, file, "--terms", "1"), strict=True)
 
 
-def program(folder, old="", new=""):
-    source = (Path(__file__).parents[3] / "examples/my_raft.js").read_text("utf-8")
-    assert old in source
-    (file := folder / "node.js").write_text(source.replace(old, new), "utf-8")
-    return f"run:node {file}"
+def test_a_read_of_another_kind_is_left_alone_and_named(tmp_path, capsys):
+    codes, texts = both_tools(capsys, with_methods(tmp_path, "def read(self, key): raise KeyError"))
+    assert codes == (0, 0)
+    assert all("its one parameter is named answer" in text for text in texts)
 
 
-@needs_node
-@pytest.mark.slow
-def test_a_program_has_the_states_of_the_example(tmp_path, capsys):
-    def states(node):
-        code, text = check(capsys, node, "--terms", "1")
-        return code, text.partition("\nstates ")[2].split()[0]
-
-    assert states(program(tmp_path)) == states(EXAMPLE)
-    assert main(["test-node", program(tmp_path), "--examples", "5"]) == 0
+def test_a_node_that_answers_no_read_does_not_pass(tmp_path, capsys):
+    codes, texts = both_tools(capsys, with_methods(tmp_path, "def read(self, answer): pass"))
+    assert codes == (14, 3)
+    assert all("No read is answered" in text for text in texts)
 
 
-@needs_node
-def test_a_program_may_crash_between_its_effects(tmp_path, capsys):
-    save, reply = "    persist();\n", '    send(source, "vote");\n'
-    fails_in_both(program(tmp_path, save + reply, reply + save), "before its last write", capsys)
+def test_even_one_example_takes_every_action(tmp_path, capsys):
+    names = [f"act_{number}" for number in range(40)]
+    methods = f"extra_actions = {names}\n    {' = '.join(names[:-1])} = lambda self: None\n"
+    file = with_methods(tmp_path, f"{methods}    def {names[-1]}(self): raise KeyError")
+    assert next(both_tools(capsys, file)) == (12, 12)
 
 
-@needs_node
-def test_a_search_needs_a_fingerprint(tmp_path, capsys):
-    code, text = check(capsys, program(tmp_path, ", fingerprint: s", ""), "--quiet")
-    assert (code, "fingerprint" in text) == (2, True), text
-
-
-@pytest.mark.parametrize(
-    ("code", "words"),
-    [("input(); print(1)", "write only replies"), ("exit(chr(33))", "has ended !")],
-)
-def test_a_program_without_replies_is_refused_in_one_line(code, words, capsys):
-    assert main(["test-node", f"run:{sys.executable} -c '{code}'"]) == 2
-    assert words in capsys.readouterr().err
-
-
-@pytest.mark.slow
-def test_a_node_with_asyncio_passes():
-    assert min([*run_machine(foreign_nodes.WithAsyncio, examples=15).reached.values()][:3])
+def test_an_action_beyond_the_bounds_leaves_a_search_inconclusive(tmp_path, capsys):
+    method = "def leap(self): self.receive('S1', ('vote', self.term + 5))"
+    file = with_methods(tmp_path, f"extra_actions = ['leap']\n    {method}")
+    code, text = check(capsys, file, "--terms", "1")
+    assert (code, "never seen: leap()" in text) == (3, True), text
 
 
 # --- Refusals -----------------------------------------------------------------------------------
