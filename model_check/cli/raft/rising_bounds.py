@@ -82,12 +82,15 @@ class RisingBounds:
         for in_turn, series in (True, IN_TURN), (False, ANY_CANDIDATE):
             self._allow(FOR_MORE)
             for terms, more in series:
+                allowed = self.model.nodes.steps_left
                 result = self._attempt(Bounds(terms, room + more, in_turn))
                 if result.result in ("violated", "interrupted"):
                     return result
                 if not result.holds:
                     break
                 largest[in_turn], best = self.model.bounds, (self.model, result)
+                if (left := self.model.nodes.steps_left) < allowed - left:
+                    break  # the next search is larger, so it would only use up the budget
         self.model, result = best
         bounds = f"{self.model.size()}; {largest[False]}; and {largest[True]}"
         return replace(result, reason=f"the bounds: {bounds}")
