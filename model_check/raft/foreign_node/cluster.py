@@ -140,6 +140,8 @@ class Cluster:
         self.packets += packets
         self._new += packets
         self.delayed |= dict.fromkeys(packets)
+        if isinstance(cause, Packet) and effects.line == before.line and not effects.answers:
+            return record  # as most messages, it has changed nothing that a rule sees
         step, record.answers = step_of(before, event, effects), effects.answers
         record.after = self.states[name] = step.state
         self.committed = max(self.committed, step.state.commit)
@@ -187,7 +189,10 @@ class Cluster:
         every = [self.facts[q.kind] if type(q) is AnyFact else self.states.values() for q in over]
         if isinstance(over[-1], AllWhere):
             relation = over[-1].relation
-            for value in every[0]:  # a larger set is never worse
+            view = getattr(relation, "views", [None])[-1]
+            is_same = view and view(before) is view(step.state)
+            values: Any = [*filter(over[0].takes, new)] if is_same else every[0]
+            for value in values:  # a larger set is never worse
                 if value is step.state or value in new or not relation(value, step.state):
                     related = (node for node in self.states.values() if relation(value, node))
                     yield value, frozenset(node.server.server_id for node in related)

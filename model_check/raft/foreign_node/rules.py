@@ -30,7 +30,7 @@ from spec._util.fast_replace import replace
 from spec.invariants import election_safety
 from spec.log import agreement, last_index
 from spec.properties.history_variables import Applied, Committed, Elected, contains, facts, leads_on
-from spec.state import Server
+from spec.state import Log, Server
 
 Step = Outcome[NodeState, Message | Read, Any]
 
@@ -109,7 +109,7 @@ def properties_of(host: Host, servers: int, *, rules: bool = True) -> list[Prope
     if host.has_machine:
         found.append(_new("State machines agree", machines_agree, AnyFact(Machine), AnyState()))
     if rules:
-        over = AnyFact(Applied), AllWhere(_holds)
+        over = AnyFact(Applied), AllWhere(on_views(_holds, None, log))
         found += map(_of_steps, NODE_RULES)
         found.append(_new("Committed entries are on a majority", committed_on_a_majority, *over))
     if rules and host.has_votes:
@@ -138,8 +138,8 @@ def _one_leader(a: Elected, b: Elected) -> bool | None:
     return election_safety(a, b) or (a.leader_id == b.leader_id and is_prefix)
 
 
-def _holds(commit: Applied, node: NodeState) -> bool:
-    return contains(node.server.log, commit)
+def _holds(commit: Applied, log: Log) -> bool:
+    return contains(log, commit)
 
 
 def _may_elect(leader: NodeState, voter: NodeState) -> bool:
