@@ -11,7 +11,7 @@ from model_check.liveness.goal_progress import nearest
 from model_check.model import AnyModel
 from model_check.reporting.limits import Monitor, ending
 from model_check.reporting.memory import peak_memory_bytes
-from model_check.reporting.result import DeadEnd, Possible, Refuted, Result
+from model_check.reporting.result import DeadEnd, Ending, Possible, Refuted, Result
 from model_check.reporting.trace import Trace
 
 
@@ -19,7 +19,7 @@ from model_check.reporting.trace import Trace
 class Verdict:
     """The fields of a ``Result`` that are not statistics. They are described there."""
 
-    result: str = "exhausted"
+    result: Ending = "exhausted"
     reason: str = ""
     trace: Trace | None = None
     unconfirmed: Trace | None = None

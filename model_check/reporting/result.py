@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Literal
 
 from model_check.core.invariants import Tally
 from model_check.core.properties import NO_EXCEPTION, Witness
@@ -20,7 +21,11 @@ from model_check.reporting.exit_codes import (
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 
-_OWN_EXIT_CODES = {"dead end": EXIT_DEAD_END, "interrupted": EXIT_INTERRUPTED}
+Ending = Literal[
+    "exhausted", "violated", "dead end", "inconclusive", "stopped", "interrupted", "refuted"
+]
+"""How a search has ended. A dead end may be a liveness violation. Only an attempt is refuted."""
+_OWN_EXIT_CODES: dict[Ending, int] = {"dead end": EXIT_DEAD_END, "interrupted": EXIT_INTERRUPTED}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,9 +107,7 @@ class Result:
     """The verdict and the statistics of a check. ``exit_code`` is that of the command line."""
 
     model: AnyModel
-    result: str
-    """``exhausted``, ``violated``, ``dead end`` (also for a liveness violation), ``inconclusive``,
-    ``stopped`` or ``interrupted``."""
+    result: Ending
     reason: str
     scope: Scope = field(default_factory=Scope)
     """What was checked, and what was left out."""
