@@ -10,6 +10,7 @@ from model_check.raft.replay.checks_without_replay import CHECKED
 from model_check.raft.replay.record_files import name_of
 from model_check.raft.replay.run import ReplayResult, last_steps, replay
 from model_check.reporting.exit_codes import exit_code_of
+from spec.invariants import FIGURE_3
 
 
 def replay_records(directories: list[Path], trace: str | None) -> int:
@@ -29,8 +30,13 @@ def replay_records(directories: list[Path], trace: str | None) -> int:
     return exit_code_of(
         is_violated=bool(found.unexplained or found.violation or found.observed),
         is_complete=not found.diverges,
-        unanswered=(),  # it asks whether the nodes followed the rules, whatever they happened to do
+        unanswered=_unanswered(found),
     )
+
+
+def _unanswered(found: ReplayResult) -> list[str]:
+    is_idle = {prop.name for prop in FIGURE_3}.isdisjoint(found.scope.checked)
+    return ["no property of Figure 3 ever applied"] if is_idle else []
 
 
 def summary(found: ReplayResult) -> str:
@@ -56,4 +62,6 @@ def summary(found: ReplayResult) -> str:
         return "\n".join([*lines, "", f"unexplained: {found.unexplained}"])
     if found.diverges:
         return "\n".join([*lines, "", "checked in part: no violation, but the rules differ"])
+    for why in _unanswered(found):
+        return "\n".join([*lines, "", f"inconclusive: every step follows the rules; {why}"])
     return "\n".join([*lines, "", replay_verdict("the rules", found.scope)])

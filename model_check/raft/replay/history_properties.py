@@ -11,8 +11,8 @@ from itertools import chain
 from typing import Any
 
 from model_check.model import AllWhere, AnyFact, AnyState, Property
+from model_check.raft.replay.applied_properties import AppliedProperties
 from model_check.reporting.trace_step import Violation
-from model_check.runs.step_evaluation import violation_of
 from spec.log import agreement, base_index, last_index
 from spec.properties.commitment import has_committed_entry
 from spec.properties.history_variables import Applied, Committed, Elected, Fact
@@ -22,9 +22,14 @@ from spec.state import Index, Server, ServerId
 class History:
     """The elections and commits that can still be part of a violation."""
 
-    def __init__(self, properties: Sequence[Property], servers: Mapping[ServerId, Server]) -> None:
+    def __init__(
+        self,
+        properties: Sequence[Property],
+        servers: Mapping[ServerId, Server],
+        applied: AppliedProperties,
+    ) -> None:
         """Start without history. ``servers`` is a live mapping that the caller updates."""
-        self._servers = servers
+        self._servers, self._check_each = servers, applied.violations
         self._shapes: defaultdict[tuple[Any, ...], list[Property]] = defaultdict(list)
         """The properties, grouped by their quantifiers and kinds of facts."""
         for prop in properties:
@@ -126,7 +131,7 @@ class History:
             else:
                 self._lacking[server.server_id][id(commit)] = commit
         for prop in self._shapes[Committed, AllWhere]:
-            yield from check_each([prop], commit, self._related(prop, commit))
+            yield from self._check_each([prop], commit, self._related(prop, commit))
 
     def _violations_of_candidate(self, server: Server) -> Iterator[Violation]:
         """Check the properties that relate a server to the set of those that would vote for it.
@@ -136,7 +141,7 @@ class History:
         """
         for commit in self._lacking[server.server_id].values():
             for prop in self._shapes[Committed, AnyState, AllWhere]:
-                yield from check_each([prop], commit, server, self._related(prop, server))
+                yield from self._check_each([prop], commit, server, self._related(prop, server))
             break
 
     def _related(self, prop: Property, value: object) -> frozenset[ServerId]:
@@ -145,7 +150,7 @@ class History:
         return frozenset(i for i, s in self._servers.items() if where.relation(value, s))
 
     def _check_shape(self, shape: tuple[Any, ...], *values: object) -> Iterator[Violation]:
-        return check_each(self._shapes[shape], *values)
+        return self._check_each(self._shapes[shape], *values)
 
 
 def _affected_indices(before: Server, after: Server) -> Iterable[Index]:
@@ -156,10 +161,3 @@ def _affected_indices(before: Server, after: Server) -> Iterable[Index]:
     end = max(last_index(before.log), last_index(after.log))
     known = sorted((before.commit_index, after.commit_index))
     return map(Index, {*range(same + 1, end + 1), *range(known[0] + 1, known[1] + 1)})
-
-
-def check_each(properties: Iterable[Property], *values: object) -> Iterator[Violation]:
-    """Yield a violation for each property that is false for these values."""
-    for prop in properties:
-        if prop.verdict(*values) is False:
-            yield violation_of(prop, values)
