@@ -40,6 +40,7 @@ from model_check.core.values import Numbering
 from model_check.runs.stepper import Stepper
 from model_check.soundness.purity import reject_mutated_values
 from tests.support.checker.imports import UNREDUCED, main, simulate
+from tests.support.checker.notes import notes
 from tests.support.doc_runner import ROOT
 
 FIFO = Channel(in_order=True, loses=False, repeats=False)
@@ -248,7 +249,7 @@ class SequentialSender(BurstSender):
 
 def arrivals(channel, model_class=BurstSender, **options):
     """Return every sequence of messages that the receiver holds in some reachable state."""
-    seen = set()
+    seen = notes(set)
 
     class Recording(model_class):
         def properties(self):

@@ -11,6 +11,7 @@ from model_check.core.state_space import StateSpace
 from model_check.diagnostics.watchdog import watchdog
 from model_check.liveness.kernel import lib
 from model_check.reporting.limits import LimitReached
+from tests.support.checker.notes import notes
 
 
 class Stairs(Model):
@@ -173,7 +174,7 @@ def test_a_violation_whose_trace_cannot_be_rebuilt_raises_a_checker_fault(monkey
 
 
 def test_every_state_of_a_search_in_many_chunks_is_checked():
-    seen = set()
+    seen = notes(set)
 
     class Tower(Stairs):
         def actions(self, process, state):

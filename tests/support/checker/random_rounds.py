@@ -10,6 +10,7 @@ from functools import cache
 from random import Random
 
 from model_check import AllStates, AnyFact, AnyState, AnyStep, Model, Outcome, Property, Witness
+from tests.support.checker.notes import notes
 
 LAST_ROUND, PHASES = 2, 3
 ANSWER, REQUEST, ALIAS = "answer", "request", "alias"
@@ -30,7 +31,7 @@ class RandomRounds(Model):
     """The protocol of a seed. It adds what the search checks to ``seen``."""
 
     def __init__(self, seed, flaw=""):
-        self.seed, self.flaw, self.seen = seed, flaw, set()
+        self.seed, self.flaw, self.seen = seed, flaw, notes(set)
         random = Random(seed)
         self.processes = (0, 1, 2)[: random.choice((2, 3, 3))]
         self.is_symmetric = random.random() < 0.5
