@@ -2,19 +2,29 @@
 
 So classes count, and the order of a mapping, and every attribute. ``==``, ``hash`` and ``repr`` are
 never asked: they may ignore what a step can read. An object without ``__eq__`` is the same only as
-itself. This module also formats values for traces.
+itself, and so is a constant that the model compares with ``is``.
+
+This module also formats values for traces.
 """
 
 import builtins
 import re
 import sys
-from collections.abc import Callable, Hashable, Iterable
-from contextlib import suppress
+import types
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
-from functools import cache, cached_property
-from types import FunctionType, MappingProxyType, ModuleType
-from typing import Any
+from functools import cache, cached_property, partial
+from types import (
+    CellType,
+    FunctionType,
+    MappingProxyType,
+    MemberDescriptorType,
+    MethodType,
+    ModuleType,
+)
+from typing import Any, cast
 
 PLAIN = frozenset({int, str, bytes, type(None)})
 """Types whose values are their own contents."""
@@ -22,6 +32,36 @@ FROZEN_DICTS: tuple[type[Any], ...] = ()
 """``frozendict``, where Python has it."""
 if sys.version_info >= (3, 15):
     FROZEN_DICTS = (builtins.frozendict,)
+
+
+SMALL_NUMBERS = frozenset(range(8))
+
+
+class Met:
+    """What decides, in the present search, how values are compared and calls are checked."""
+
+    def __init__(self) -> None:
+        self.looks_for_sets = False
+        self.sets = False
+        """Whether a value has had a set with several orders; see ``set_orders``."""
+        self.constants: dict[int, object] = {}
+        """The values that differ from their equal copies, by their ``id``."""
+
+
+MET = Met()
+
+
+@contextmanager
+def new_search(constants: Iterable[object]) -> Iterator[None]:
+    """Begin without any set, and with these constants."""
+    outer = MET.looks_for_sets, MET.sets, MET.constants
+    MET.looks_for_sets, MET.sets, MET.constants = True, False, {id(c): c for c in constants}
+    _READERS.clear()
+    try:
+        yield
+    finally:
+        MET.looks_for_sets, MET.sets, MET.constants = outer
+        _READERS.clear()
 
 
 def contents(value: Any, within: tuple[int, ...] = ()) -> Hashable:
@@ -108,26 +148,51 @@ def _of_object(value: Any, within: tuple[int, ...]) -> Hashable:
     with suppress(TypeError):
         hash(value)  # it may keep its hash in an attribute
     try:
-        parts = _parts(value)
+        parts = parts_of(value)
     except Exception:
         identity = id(value)
     return kind, identity, contents(parts, (*within, id(value)))
 
 
-def _parts(value: Any) -> tuple[Any, ...]:
-    if type(value) in (list, dict, MappingProxyType):
-        return tuple(value if type(value) is list else value.items())
-    if type(value) is FunctionType:
-        cells = [cell.cell_contents for cell in value.__closure__ or ()]
-        return id(value.__code__), value.__defaults__, value.__kwdefaults__, vars(value), cells
+def recipe(value: Any) -> tuple[Any, Any, Any, tuple[Any, ...], tuple[Any, ...]]:
+    """Return a function that makes an object; its arguments, state, items and pairs.
+
+    These are what ``pickle`` saves, which lacks only functions, their cells and bound methods.
+    """
+    make: Any
+    state: Any
+    if isinstance(value, MethodType):
+        return MethodType, (value.__func__, value.__self__), None, (), ()
+    if isinstance(value, CellType):
+        return CellType, (), (None, {"cell_contents": value.cell_contents}), (), ()
+    if isinstance(value, FunctionType):
+        make = _MAKERS.setdefault(
+            (id(value.__code__), id(value.__globals__)),
+            partial(FunctionType, value.__code__, value.__globals__),
+        )
+        state = vars(value), {"__kwdefaults__": value.__kwdefaults__}
+        return make, (value.__name__, value.__defaults__, value.__closure__), state, (), ()
     if isinstance(reduced := value.__reduce_ex__(4), str):  # the name of a global
-        return (id(value),)
+        return _MAKERS.setdefault(id(value), lambda: value), (), None, (), ()
     make, arguments, state, items, pairs = (*reduced, None, None, None)[:5]
     if getattr(value.__getstate__, "__module__", "") == "dataclasses":  # it has only the fields
         state = object.__getstate__(value)
+    return make, arguments, state, (*(items or ()),), (*(pairs or ()),)
+
+
+_MAKERS: dict[object, Callable[..., object]] = {}
+"""One function for each code or global, so that equal recipes have the same."""
+
+
+def parts_of(value: Any) -> tuple[Any, ...]:
+    """Return all that an object holds. Raises if ``pickle`` could not save it."""
+    if type(value) in (list, dict, MappingProxyType):
+        return tuple(value if type(value) is list else value.items())
+    make, arguments, state, *more = recipe(value)
     if type(state) is dict:
         state = tuple(pair for pair in state.items() if not _is_cache(value, *pair)) or None
-    return getattr(make, "__name__", ""), arguments, state, (*(items or ()),), (*(pairs or ()),)
+    is_ours = type(make) is partial or getattr(make, "__module__", "") == __name__
+    return id(make) if is_ours else getattr(make, "__name__", ""), arguments, state, *more
 
 
 def _is_cache(value: object, name: str, held: object) -> bool:
@@ -142,23 +207,66 @@ def _of_tuple(value: tuple[Any, ...], within: tuple[int, ...]) -> Hashable:
     return type(value), *[v if type(v) in PLAIN else contents(v, within) for v in value]
 
 
-def _of_set(value: frozenset[Any], within: tuple[int, ...]) -> Hashable:
-    if value.__class__ is frozenset and PLAIN.issuperset(map(type, value)):
+def _of_set(value: Any, within: tuple[int, ...]) -> Hashable:
+    if MET.looks_for_sets and not (value <= SMALL_NUMBERS or has_one_order(value)):
+        MET.looks_for_sets, MET.sets = False, True
+    if type(value) is frozenset and PLAIN.issuperset(map(type, value)):
         return value
-    return value.__class__, len(value), frozenset([contents(v, within) for v in value])
+    members = [*value.__class__.__iter__(value)]  # ``set_orders`` must not count this
+    if value.__class__ is frozenset and PLAIN.issuperset(map(type, members)):
+        return frozenset(members)
+    return value.__class__, len(value), frozenset([contents(v, within) for v in members])
 
 
-_READERS: dict[type, Callable[[Any, tuple[int, ...]], Hashable]] = {
+def resolved(variable: Any) -> Any:
+    """Return what a ``lazy`` import stands for, and any other value of a module as it is."""
+    if sys.version_info >= (3, 15) and type(variable) is types.LazyImportType:
+        with suppress(ImportError):  # no code can use it either
+            return variable.resolve()
+    return variable
+
+
+def is_unique(value: object) -> bool:
+    """Return whether a value has no equal copy."""
+    kind: Any = type(value)
+    return value is None or issubclass(kind, Enum | bool) or kind.__eq__ is object.__eq__
+
+
+def has_one_order(members: Collection[Any]) -> bool:
+    """Return whether all sets of these members have the same order, in every run of Python.
+
+    A number is its own place in a set's table, which has at least eight, and is at most 3/5 full.
+    """
+    places = max(8, 5 * len(members) // 3)
+    return len(members) < 2 or all(isinstance(m, int) and 0 <= m < places for m in members)
+
+
+Reader = Callable[[Any, tuple[int, ...]], Hashable]
+_OF_CLASSES: dict[type, Reader] = {
     bool: lambda value, _: (bool, value),
     float: lambda value, _: (float, value.hex()),
     Content: lambda value, _: (Content, value.key),
     set: _of_set,
     frozenset: _of_set,
 }
+_READERS: dict[type, Reader] = {}
+"""Those of the present search."""
 
 
-def _reader(kind: Any) -> Callable[[Any, tuple[int, ...]], Hashable]:
-    """Return what reads values of a class. All but ``_of_object`` are only its quicker forms."""
+def _reader(kind: type) -> Reader:
+    """Return what reads the values of a class. Only one that has constants looks for those."""
+    plain = _OF_CLASSES.get(kind) or _OF_CLASSES.setdefault(kind, _new_reader(kind))
+
+    def of_constant(value: Any, within: tuple[int, ...]) -> Hashable:
+        found = plain(value, within)
+        return (id(value), found) if id(value) in MET.constants else found
+
+    has_constants = kind in map(type, MET.constants.values())
+    return _READERS.setdefault(kind, of_constant if has_constants else plain)
+
+
+def _new_reader(kind: Any) -> Reader:
+    """Return a reader. All but ``_of_object`` are only its quicker forms."""
     found: Any = _of_object
     if issubclass(kind, type | Enum | ModuleType):
         found = lambda value, _: (kind, id(value))  # noqa: E731
@@ -170,8 +278,7 @@ def _reader(kind: Any) -> Callable[[Any, tuple[int, ...]], Hashable]:
         has_more = f"[*a.__dict__] != {names}" if kind.__dictoffset__ else "False"
         scope = {"kind": kind, "plain": PLAIN, "contents": contents, "any": _of_object}
         found = eval(f"lambda a, within: any(a, within) if {has_more} else (kind, {each})", scope)
-    _READERS[kind] = found
-    return _READERS[kind]
+    return cast("Reader", found)
 
 
 def _holds_only_fields(kind: Any) -> bool:
@@ -251,7 +358,11 @@ def _names_in(kind: type[Any]) -> tuple[str, ...] | None:
 
 def attributes_in(value: object) -> tuple[str, ...]:
     """Return the names of a value's attributes, whether in slots or in a dictionary."""
-    slots = [vars(kind).get("__slots__", ()) for kind in type(value).__mro__]
-    names = [name for some in slots for name in ([some] if isinstance(some, str) else some)]
-    names = [name for name in names if not name.startswith("__") and hasattr(value, name)]
+    members = (
+        each
+        for kind in type(value).__mro__
+        if "__slots__" in vars(kind)
+        for each in vars(kind).items()
+    )
+    names = [n for n, slot in members if type(slot) is MemberDescriptorType and hasattr(value, n)]
     return (*names, *getattr(value, "__dict__", ()))

@@ -13,7 +13,8 @@ from functools import partial, update_wrapper
 from typing import Any
 
 from model_check.core.errors import ModelError, ask, definition_of
-from model_check.core.values import show, written
+from model_check.core.set_orders import in_any_order, require_any_order
+from model_check.core.values import MET, contents, show, written
 from model_check.model.diagram_style import Look
 from model_check.model.interface import AnyModel, Channel, Model
 from model_check.model.omission import Omission
@@ -56,6 +57,8 @@ def _call(
     found = ask(subject, method, *arguments)
     if convert in (_list, _texts) and isinstance(found, Iterator):  # a generator runs only now
         found = ask(subject, list, found)
+    if MET.sets and arguments and name in SEARCH_METHODS:
+        require_any_order(method, arguments, in_any_order if convert is _list else contents)
     try:
         return convert(found, *arguments)
     except TypeError, ValueError, ArithmeticError, AttributeError:

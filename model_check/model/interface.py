@@ -62,6 +62,10 @@ class Model[State, Message, Action, Fact](CoreModel[State, Message, Action, Fact
     _shortcuts_rest_on_properties = True
     """Whether a check of only some properties must use the model ``without_shortcuts``."""
 
+    def _users_code(self) -> object:
+        """Return the object whose attributes, class and module must not change during a search."""
+        return self
+
     def _may_stay_idle(self, name: str) -> bool:
         """Return whether a check can pass although this property or goal has never applied."""
         return False

@@ -8,6 +8,8 @@ from typing import Any
 
 from model_check.core.errors import ModelError, ask
 from model_check.core.properties import AllFacts, AllMessages, AllStates, Quantifier, Sent, truth
+from model_check.core.set_orders import require_any_order
+from model_check.core.values import MET
 
 
 def itself[T](state: T) -> T:
@@ -45,7 +47,10 @@ class Goal:
 
     def ask[T](self, function: Callable[..., T], *arguments: object) -> T:
         """Call one of the goal's functions, and convert any exception to a ``ModelError``."""
-        return ask(f"goal {self.name}:", function, *arguments)
+        found = ask(f"goal {self.name}:", function, *arguments)
+        if MET.sets:
+            require_any_order(function, arguments)
+        return found
 
     def permits(self, action: object) -> bool:
         """Return whether an action may be taken on the way to the goal."""

@@ -13,12 +13,20 @@ import linecache
 from collections.abc import Mapping
 from functools import lru_cache
 from importlib import import_module
-from types import FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from spec import events, messages, state
 
-_compiled = lru_cache(128)(compile)
+
+@lru_cache(128)
+def _compiled(source: str, file: str) -> CodeType:
+    """Compile a module without lazy imports, which would find the originals in place of copies."""
+    tree = ast.parse(source, file)
+    for statement in ast.walk(tree):
+        if isinstance(statement, ast.Import | ast.ImportFrom):
+            vars(statement)["is_lazy"] = 0
+    return compile(tree, file, "exec", dont_inherit=True)
 
 
 class IneffectivePatch(Exception):
@@ -56,7 +64,7 @@ def _execute(name: str, source: str, file: str, copies: Mapping[str, ModuleType]
     for earlier in (state, messages, events, *copies.values()):
         names.update((key, value) for key, value in vars(earlier).items() if key[0] != "_")
     names["__builtins__"] = {**vars(builtins), "__import__": import_copy}
-    exec(_compiled(source, file, "exec", dont_inherit=True), names)
+    exec(_compiled(source, file), names)
     linecache.cache[file] = len(source), None, source.splitlines(keepends=True), file
     names.update(inspect.getmembers(import_module(name), inspect.isclass))
     return copy

@@ -5,7 +5,6 @@ Here a property is checked in one state or step, by its definition. The compiled
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import zip_longest
@@ -21,6 +20,7 @@ from model_check.core.properties import (
     Now,
     Property,
     Witness,
+    parameter_names,
 )
 from model_check.reporting.trace_step import TraceStep, Violation
 
@@ -98,7 +98,7 @@ def _is_violated(prop: Property, values: Sequence[object], applied: set[str] | N
 
 def violation_of(prop: Property, values: Sequence[object]) -> Violation:
     """Describe a violation: the values by the predicate's parameter names, and any exception."""
-    names = list(inspect.signature(prop.predicate).parameters)
+    names = parameter_names(prop.predicate)
     if len(names) != len(values):
         names = [f"value {i}" for i in range(1, len(values) + 1)]
     named = dict(zip(names, values, strict=True))

@@ -20,7 +20,7 @@ from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.model import AnyOutcome, Outcome
 from model_check.core.properties import AnyState, Property
 from model_check.core.quantifiers import AT_ONCE
-from model_check.core.values import PLAIN
+from model_check.core.values import MET, PLAIN
 from model_check.soundness.purity import repeats
 from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Answer, Graph
 
@@ -124,7 +124,7 @@ class Interleaving(Graph):
 
     def _step(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
         """Return the state and the memory after a step, or its error. Most steps bypass ``act``."""
-        if not repeats(self.steps.count + 1):
+        if not (MET.sets or repeats(self.steps.count + 1)):
             try:
                 found: object = self.model.step(thread, own, memory, choice)
             except FAULTS:  # it is repeated below to report the error

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import shlex
+from annotationlib import Format
 from collections.abc import Mapping, Sequence
 from types import ModuleType
 from typing import Any
@@ -96,7 +97,9 @@ def _apply_settings(
 def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
     """Instantiate a model. Each setting is an argument, a class attribute or a module constant."""
     is_factory = callable(found) and not isinstance(found, Model)
-    parameters = inspect.signature(found).parameters if is_factory else {}
+    parameters: Mapping[str, inspect.Parameter] = {}
+    if is_factory:
+        parameters = inspect.signature(found, annotation_format=Format.STRING).parameters
     parsed = _apply_settings(module, found, settings, parameters)
     arguments = {name: value for name, value in parsed.items() if name in parameters}
     model = found(**arguments) if is_factory else found

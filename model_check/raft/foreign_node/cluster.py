@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
-from inspect import signature
 from itertools import product
 from typing import Any
 
+from model_check.core.properties import parameter_names
 from model_check.model import AllWhere, AnyFact, AnyStep, Property
 from model_check.raft.foreign_node.host import (
     HEARTBEAT,
@@ -174,7 +174,7 @@ class Cluster:
         for prop in self._properties:
             for values in self._arguments(prop, before, step, new):
                 if prop.predicate(*values) is False:
-                    named = zip(signature(prop.predicate).parameters, values, strict=True)
+                    named = zip(parameter_names(prop.predicate), values, strict=True)
                     lines = [prop.sentence, *(f"{name} = {show(value)}" for name, value in named)]
                     raise Violation("\n  ".join([f"{prop.full_name} is violated.", *lines]))
 

@@ -6,10 +6,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from inspect import iscoroutinefunction, signature
+from inspect import iscoroutinefunction
 from typing import Any, NamedTuple
 
 from model_check.core.errors import ModelError, ask, definition_of, first_line
+from model_check.core.properties import parameter_names
 from model_check.core.values import kind_of, written
 from model_check.raft.foreign_node.protocol import Start
 from model_check.raft.foreign_node.saving import Saved, Saver, Unsavable, text_of
@@ -172,7 +173,7 @@ class Host:
                 needs = f"{self.title} needs a method {name}, without async"
                 raise ModelError(f"{needs}; it takes {', '.join(METHODS)}")
         read = getattr(self.node, "read", None)  # many nodes have one for their own clients
-        self.has_reads = callable(read) and [*signature(read).parameters] == ["answer"]
+        self.has_reads = callable(read) and parameter_names(read) == ["answer"]
         self.has_other_read = callable(read) and not self.has_reads
         self._is_atomic |= getattr(self.node, "stores_before_sending", False)
         effects = Effects(ask("state() raised", self._line), tuple(self._sent))

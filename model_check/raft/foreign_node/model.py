@@ -69,7 +69,7 @@ class Core:
 class NodeModel(Model[NodeState, Message | Read, Event, Any]):
     """Nodes that may differ by their names, so that no symmetry is used."""
 
-    _shortcuts_rest_on_properties = False
+    _shortcuts_rest_on_properties = _steps_may_have_own_sets = False
 
     def __init__(
         self, start: Start, servers: int, terms: int, log_length: int, *, is_finite: bool = True
@@ -193,6 +193,9 @@ class NodeModel(Model[NodeState, Message | Read, Event, Any]):
 
     def left_unchecked(self) -> Sequence[Omission]:
         return getattr(self.nodes.start, "_omissions", ())
+
+    def _users_code(self) -> object:
+        return self.nodes.start
 
     def _may_stay_idle(self, name: str) -> bool:
         """Require that something is committed, or without room, that somebody is elected."""

@@ -83,8 +83,6 @@ class SavedNodes:
 
     def _run_twice(self, host: Host, saved: Content, call: Callable[[], Effects]) -> Call:
         first = self._run(host, saved, call)
-        if name := self._saver.changed_constant():
-            raise ModelError(f"all nodes share {name}, and one changes it: create it in __init__")
         if (again := self._run(host, saved, call)) != first:
             raise ModelError(
                 f"{_difference(first, again)} of {host.title} is not deterministic: equal calls "

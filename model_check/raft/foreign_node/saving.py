@@ -8,15 +8,13 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Iterable
 from enum import Enum
-from functools import partial
-from types import CellType, FunctionType, MethodType, ModuleType
+from types import FunctionType, ModuleType
 from typing import Any
 
 from model_check.core.errors import ModelError, first_line
-from model_check.core.values import PLAIN, show
+from model_check.core.values import PLAIN, recipe, resolved, show
 
 Saved = Any
 """A plain value, or a tuple that begins with its kind: a container, ``object``, or one of these."""
@@ -40,12 +38,10 @@ class Saver:
     def __init__(self) -> None:
         self._constants: dict[int, tuple[str, object]] = {}
         self._owners: set[object] = set()
-        self._watched: dict[int, Saved] = {}
-        self._makers: dict[object, Callable[..., object]] = {}
 
     def keep(self, name: str, value: object) -> None:
         """Let a value stay the same object in every copy, whatever happens to it."""
-        self._constants[id(value)], self._watched[id(value)] = (name, value), None
+        self._constants[id(value)] = name, value
 
     def keep_constants_of(self, kind: Any) -> None:
         """Keep the values of a class and of its module, since code may compare them with ``is``."""
@@ -54,29 +50,13 @@ class Saver:
                 self._owners.add(owner)
                 for name, value in [*vars(owner).items()]:
                     if not name.startswith("_") or name[1:2].isupper():
-                        self._keep_attribute(owner, name, value)
+                        self._keep_attribute(owner, name, resolved(value))
 
     def _keep_attribute(self, owner: Any, name: str, value: object) -> None:
         is_class = isinstance(owner, type)
         if not (type(value) in PLAIN or callable(value) or isinstance(value, (tuple, *UNCOPIED))):
             full_name = f"{owner.__name__}.{name}" if is_class else name
             self._constants.setdefault(id(value), (full_name, value))
-            if is_class and isinstance(value, list | dict | set):  # methods reach it through self
-                self._watch(value)
-
-    def _watch(self, constant: object) -> None:
-        if id(constant) not in self._watched:
-            self._watched[id(constant)] = None
-            with suppress(Unsavable):  # such as a lock, which holds no state between two steps
-                self._watched[id(constant)] = self._save_new(constant, {})
-
-    def changed_constant(self) -> str:
-        """Return the name of a constant that saved values refer to and that has changed, or ""."""
-        for key, saved in [*self._watched.items()]:
-            name, value = self._constants[key]
-            if saved is not None and self._save_new(value, {}) != saved:
-                return name
-        return ""
 
     def save(self, value: Any, seen: Seen | None = None) -> Saved:
         """Return a value as nested tuples. Raises ``Unsavable``."""
@@ -93,7 +73,6 @@ class Saver:
                 return SAME, kind, value
             self.keep_constants_of(kind)
         if id(value) in self._constants:
-            self._watch(value)
             return CONSTANT, id(value), self._constants[id(value)][0]
         return self._save_new(value, seen)
 
@@ -116,34 +95,17 @@ class Saver:
                     error.place = _step(key) + error.place
                     raise
             return dict, tuple(pairs)
-        make, *parts = self._recipe(value)
+        try:
+            make, *parts = recipe(value)
+        except ModelError:
+            raise
+        except Exception as error:
+            raise Unsavable(first_line(error)) from None
         return object, make, kind, *self._save_all(parts, seen)
 
     def _save_all(self, items: Iterable[Any], seen: Seen) -> tuple[Saved, ...]:
         # Most items are plain, and a call for each would double the time of a search.
         return tuple([item if type(item) in PLAIN else self.save(item, seen) for item in items])
-
-    def _recipe(self, value: Any) -> tuple[Any, ...]:
-        """Return a function that makes an object; its arguments, state, items and pairs."""
-        try:
-            if isinstance(value, MethodType):
-                return MethodType, (value.__func__, value.__self__), None, (), ()
-            if isinstance(value, CellType):
-                return CellType, (), (None, {"cell_contents": value.cell_contents}), (), ()
-            if isinstance(value, FunctionType):
-                code = value.__code__
-                make = self._makers.setdefault(code, partial(FunctionType, code, value.__globals__))
-                state = vars(value), {"__kwdefaults__": value.__kwdefaults__}
-                return make, (value.__name__, value.__defaults__, value.__closure__), state, (), ()
-            if isinstance(reduced := value.__reduce_ex__(4), str):  # a built-in function
-                return self._makers.setdefault(value, lambda: value), (), None, (), ()
-        except ModelError:
-            raise
-        except Exception as error:
-            raise Unsavable(first_line(error)) from None
-        padded: tuple[Any, ...] = (*reduced, None, None, None)
-        make, arguments, state, items, pairs = padded[:5]
-        return make, arguments, state, tuple(items or ()), tuple(pairs or ())
 
     def restore(self, saved: Saved, made: list[Any] | None = None) -> Any:
         """Return a new copy of a saved value."""
@@ -179,8 +141,10 @@ class Saver:
             return made[number]
         value = made[number] = saved[1](*self.restore(saved[3], made))
         state, items, pairs = self._restore_all(saved[4:], made)
-        if state is not None and hasattr(type(value), "__setstate__"):
-            value.__setstate__(state)
+        set_state = getattr(type(value), "__setstate__", None)
+        is_generated = getattr(set_state, "__module__", "") == "dataclasses"  # see ``recipe``
+        if state is not None and set_state and not is_generated:
+            set_state(value, state)
         elif state is not None:
             attributes, slots = state if isinstance(state, tuple) else (state, {})
             if attributes:

@@ -17,10 +17,11 @@ import linecache
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import fields
 from functools import cache
-from inspect import signature
 from types import FunctionType
 from typing import Any
 
+from model_check.core.properties import parameter_names
+from model_check.core.values import resolved
 from model_check.raft.digests import digest_of
 from spec.driver.disk import ServerOnDisk
 from spec.properties.base import Step
@@ -86,7 +87,7 @@ class _Body:
             case ast.Call(ast.Name("isinstance"), [value, _]):
                 yield value
             case ast.Call(ast.Name(name)) if name not in self.locals:
-                yield from self._passed(self.function.__globals__.get(name), node)
+                yield from self._passed(resolved(self.function.__globals__.get(name)), node)
             case ast.Assign([target], value) | ast.NamedExpr(target, value):
                 yield from self._named(target, value)
             case ast.For(target, ast.Tuple(items)) | ast.comprehension(target, ast.Tuple(items)):
@@ -110,12 +111,12 @@ class _Body:
             return
         if any(isinstance(each, ast.Starred) for each in given):
             return
-        parameters = signature(function).parameters
-        names = [*[*parameters][: len(call.args)], *(each.arg for each in call.keywords)]
+        parameters = parameter_names(function)
+        names = [*parameters[: len(call.args)], *(each.arg for each in call.keywords)]
         held = {
             n: value for n, value in zip(names, given, strict=False) if n and self._holds(value)
         }
-        if len(names) == len(given) and held.keys() <= parameters.keys():
+        if len(names) == len(given) and held.keys() <= {*parameters}:
             self.readers.follow(function, held)
             yield from held.values()
 

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields
 from functools import cache
 from hashlib import sha256
-from inspect import signature
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Annotated, Any, get_origin
 
+from model_check.core.properties import parameter_names
+from model_check.core.values import resolved
 from model_check.raft.model.declarations import FACTS, parameters_of
 from model_check.raft.model.field_readers import Readers, digest_of_function
 from spec import raft
@@ -99,7 +100,7 @@ def _holding(function: Callable[..., Any]) -> list[str]:
         return []  # a step of a client
     return [
         name
-        for name in signature(function).parameters
+        for name in parameter_names(function)
         if kinds.get(name) not in (Log, Client, *FACTS)
         and get_origin(kinds.get(name)) is not Annotated
     ]
@@ -115,9 +116,9 @@ def _rules_that_name(name: str, step: Callable[..., Any]) -> list[FunctionType]:
             names = {*_names_in(function.__code__)}
             if name in names:
                 found.append(function)
-            values = [function.__globals__.get(each) for each in names]
+            values = [resolved(function.__globals__.get(each)) for each in names]
             modules = [vars(each) for each in values if type(each) is ModuleType]
-            values += [module.get(each) for module in modules for each in names]
+            values += [resolved(module.get(each)) for module in modules for each in names]
             functions += {v for v in values if _is_of_spec(v) and v not in functions}
     return sorted(found, key=lambda function: function.__name__)
 

@@ -399,7 +399,7 @@ def test_an_action_beyond_the_bounds_leaves_a_search_inconclusive(tmp_path, caps
                 before(IN_HEARTBEAT, "self.seen.add(self.name)"),
                 ("    def become", "    seen = set()\n    def become"),
             ],
-            "all nodes share MyNode.seen",
+            "MyNode.seen has changed",
         ),
         ([("def heartbeat", "async def heartbeat")], "needs a method heartbeat"),
         ([('"commit":', '"commit_index":')], "state() has 'commit_index'"),
