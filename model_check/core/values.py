@@ -71,7 +71,7 @@ def contents(value: Any, within: tuple[int, ...] = ()) -> Hashable:
     """
     if (kind := value.__class__) in PLAIN:
         return value  # type: ignore[no-any-return]
-    return (_READERS.get(kind) or _reader(kind))(value, within)
+    return _READERS[kind](value, within)
 
 
 class Content:
@@ -204,7 +204,9 @@ def _is_cache(value: object, name: str, held: object) -> bool:
 def _of_tuple(value: tuple[Any, ...], within: tuple[int, ...]) -> Hashable:
     if type(value) is tuple and PLAIN.issuperset(map(type, value)):
         return value
-    return type(value), *[v if type(v) in PLAIN else contents(v, within) for v in value]
+    return type(value), *[
+        v if type(v) in PLAIN else _READERS[v.__class__](v, within) for v in value
+    ]
 
 
 def _of_set(value: Any, within: tuple[int, ...]) -> Hashable:
@@ -249,20 +251,24 @@ _OF_CLASSES: dict[type, Reader] = {
     set: _of_set,
     frozenset: _of_set,
 }
-_READERS: dict[type, Reader] = {}
-"""Those of the present search."""
 
 
-def _reader(kind: type) -> Reader:
-    """Return what reads the values of a class. Only one that has constants looks for those."""
-    plain = _OF_CLASSES.get(kind) or _OF_CLASSES.setdefault(kind, _new_reader(kind))
+class _Readers(dict[type, Reader]):
+    """Those of the present search. The quick readers look here, to save a call of ``contents``."""
 
-    def of_constant(value: Any, within: tuple[int, ...]) -> Hashable:
-        found = plain(value, within)
-        return (id(value), found) if id(value) in MET.constants else found
+    def __missing__(self, kind: type) -> Reader:
+        """Make a reader. Only that of a class with constants looks for those."""
+        plain = _OF_CLASSES.get(kind) or _OF_CLASSES.setdefault(kind, _new_reader(kind))
 
-    has_constants = kind in map(type, MET.constants.values())
-    return _READERS.setdefault(kind, of_constant if has_constants else plain)
+        def of_constant(value: Any, within: tuple[int, ...]) -> Hashable:
+            found = plain(value, within)
+            return (id(value), found) if id(value) in MET.constants else found
+
+        has_constants = kind in map(type, MET.constants.values())
+        return self.setdefault(kind, of_constant if has_constants else plain)
+
+
+_READERS = _Readers()
 
 
 def _new_reader(kind: Any) -> Reader:
@@ -274,9 +280,10 @@ def _new_reader(kind: Any) -> Reader:
         found = _of_tuple
     elif _holds_only_fields(kind):
         names = [field.name for field in fields(kind)]
-        each = "".join(f"v if type(v := a.{n}) in plain else contents(v, within), " for n in names)
+        read = "v if type(v := a.{}) in plain else readers[v.__class__](v, within), "
+        each = "".join(map(read.format, names))
         has_more = f"[*a.__dict__] != {names}" if kind.__dictoffset__ else "False"
-        scope = {"kind": kind, "plain": PLAIN, "contents": contents, "any": _of_object}
+        scope = {"kind": kind, "plain": PLAIN, "readers": _READERS, "any": _of_object}
         found = eval(f"lambda a, within: any(a, within) if {has_more} else (kind, {each})", scope)
     return cast("Reader", found)
 
