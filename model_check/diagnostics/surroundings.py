@@ -159,6 +159,11 @@ def _tests_identity(code: CodeType, scope: dict[str, Any]) -> bool:
 def _attributes(value: object) -> dict[str, object]:
     if isinstance(value, type | ModuleType):
         return {name: resolved(each) for name, each in [*vars(value).items()]}
+    with suppress(Exception):  # the rule for values applies: a cache may be omitted, or be a hash
+        if isinstance(value, Hashable):
+            hash(value)
+        if type(state := value.__getstate__()) is dict:
+            return state
     return {name: getattr(value, name) for name in attributes_in(value)}
 
 
