@@ -87,3 +87,13 @@ def test_the_rules_keep_their_verdict(command, lazy_copy):
         )
 
     assert verdict(lazy_copy) == verdict(ROOT)
+
+
+@needs_lazy
+@pytest.mark.slow
+def test_an_edited_rule_still_switches_a_reduction_off(lazy_copy, tmp_path):
+    shutil.copytree(lazy_copy, tmp_path, dirs_exist_ok=True)
+    rule, old = tmp_path / "spec/extensions/check_quorum.py", "missed + 1 == MAX_MISSED"
+    rule.write_text(rule.read_text("utf-8").replace(old, "1 + missed == MAX_MISSED"), "utf-8")
+    words = "model_check --servers 2 --terms 1 --log-length 0 --with pre-vote"
+    assert "count_heartbeat is new or was edited" in run(tmp_path, *words.split())[1]
