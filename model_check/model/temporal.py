@@ -52,6 +52,13 @@ class Goal:
             require_any_order(function, arguments)
         return found
 
+    def ask_each[T](self, function: Callable[..., T], calls: Sequence[Sequence[object]]) -> list[T]:
+        """Do that for many arguments. Unlike ``map``, this lets a ``StopIteration`` pass."""
+        found = ask(f"goal {self.name}:", lambda: [function(*arguments) for arguments in calls])
+        for arguments in calls if MET.sets else ():
+            require_any_order(function, arguments)
+        return found
+
     def permits(self, action: object) -> bool:
         """Return whether an action may be taken on the way to the goal."""
         return truth(self.ask(self.allows, action), self.allows, f"allows of {self.name}")
