@@ -30,6 +30,8 @@ def test_a_violation_is_still_found():
 def test_votes_and_applied_entries_are_still_read():
     lines = (DATA / "80ce6218-rules.jsonl").read_text(encoding="utf-8").splitlines()
     changes = [*map(json.loads, lines)]
-    assert check_trace(changes[:-1], rules=True).exit_code == 0
+    alone = check_trace(changes[:-1], rules=True)  # only one of its nodes commits
+    assert (alone.exit_code, alone.violations, alone.broken_rules) == (3, {}, {})
+    assert check_trace([*changes[:-1], {"node": 2, "applied": 1}], rules=True).exit_code == 0
     result = check_trace(changes, rules=True)
     assert (result.exit_code, [*result.broken_rules]) == (12, ["one_vote_per_term"])
