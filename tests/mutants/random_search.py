@@ -24,7 +24,7 @@ PAGE = ROOT / "docs/testing/stateful.md"
 def search(bug: Mutant, seed: int, seconds: float, examples: int = EXAMPLES) -> str:
     """Return a line that begins with "found" or "survived"."""
     is_in_library = any(patch.file.startswith("impl/embedding/") for patch in bug.patches)
-    with patched_copy(bug.patches, ("impl", "spec", "checked_raft", "examples")) as root:
+    with patched_copy(bug.patches, ("impl", "spec", "checked_raft", "examples", "tests")) as root:
         script = shutil.copy(Path(__file__).with_name("until_failure.py"), root)
         command = [
             sys.executable,
