@@ -1,7 +1,7 @@
 """``python -m benchmarks.checker.spin``: compare the checker with SPIN on the same models.
 
-Both search every state, without reductions and on one core. ``--write`` puts the table into
-BENCHMARKS.md.
+Both search every state, without reductions and on one core. A second table times ``--node``, which
+SPIN has no counterpart of. ``--write`` puts both into BENCHMARKS.md.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from benchmarks.common import machine, replace_between, version_of
 HERE = Path(__file__).parent
 BUILD = "gcc -O2 -DSAFETY -DNOREDUCE -DMEMLIM=8192 -o pan pan.c"
 """As SPIN's manual advises for safety properties; it stores states exactly."""
+COLUMNS = "| model | states | search, s | whole command, s | MiB |", "|---|--:|--:|--:|--:|"
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +75,7 @@ def filter_lock(size: int) -> Pair:
 
 
 PAIRS = (election(3, 2), ring(13), token_ring(13), filter_lock(5))
+NODE = "--node examples/my_raft.py:MyNode --terms 2"
 
 
 def run_ours(pair: Pair) -> Run:
@@ -124,24 +126,33 @@ def row(pair: Pair, runs: int) -> str:
     return f"| {pair.title} | {ours[0].states:,} | {' | '.join(cells)} |"
 
 
+def node_table(arguments: str, runs: int) -> str:
+    """Return the medians of some searches of a node, with all reductions."""
+    found = [run_checker(arguments, workers=1) for _ in range(runs)]
+    search_s, total_s, memory = (
+        median(run[name] for run in found)
+        for name in ("seconds", "wall_seconds", "peak_memory_bytes")
+    )
+    cells = f"{found[0]['states']:,} | {search_s:.2f} | {total_s:.1f} | {memory / 2**20:.0f}"
+    return "\n".join([*COLUMNS, f"| `{arguments}` | {cells} |"])
+
+
 def main() -> None:
-    """Print the table, and save it with ``--write``."""
+    """Print the tables, and save them with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.checker.spin", description=__doc__)
-    parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
+    parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
     parser.add_argument("--runs", type=int, default=5, help="runs of each checker on each model")
     options = parser.parse_args()
     if not (shutil.which("spin") and shutil.which("gcc")):
         sys.exit("SPIN or gcc is not installed: apt-get install spin gcc")
-    lines = [
-        f"{machine()}, SPIN {version_of('spin', '-V')}\n",
-        "| model | states | search, s | whole command, s | MiB |",
-        "|---|--:|--:|--:|--:|",
-    ]
+    lines = [f"{machine()}, SPIN {version_of('spin', '-V')}\n", *COLUMNS]
     print(*lines, sep="\n", flush=True)
     for pair in PAIRS:
         lines.append(row(pair, options.runs))
         print(lines[-1], flush=True)
+    print("", nodes := node_table(NODE, options.runs), sep="\n")
     if options.write:
+        replace_between("<!-- begin: node -->", "<!-- end: node -->", nodes)
         replace_between("<!-- begin: spin -->", "<!-- end: spin -->", "\n".join(lines))
 
 

@@ -16,14 +16,16 @@ from typing import Any
 from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.values import MET, PLAIN, contents, has_one_order, is_unique, parts_of
 
-REMEMBERED = 1 << 16
+REMEMBERED = 1 << 18
 OPERATIONS = (
     *("__or__", "__and__", "__sub__", "__xor__", "__ror__", "__rand__", "__rsub__", "__rxor__"),
     *("union", "intersection", "difference", "symmetric_difference", "copy"),
 )
 """They make a set out of another one."""
-_copies: dict[int, tuple[object, object]] = {}
-"""Each recent argument with its reordered copy, by its ``id``."""
+_copies: dict[int, Any] = {}
+"""The reordered copy of each recent value, by its ``id``. Arguments share most of their parts."""
+_originals: list[object] = []
+"""Those values, which keep their ``id`` only while they are alive."""
 
 
 class _Order:
@@ -103,12 +105,12 @@ def in_any_order(items: Any) -> Hashable:
 def _remembered(value: Any) -> Any:
     if type(value) in PLAIN:
         return value
-    if id(value) not in _copies:
-        if len(_copies) > REMEMBERED:
-            _copies.clear()
-        memo: dict[int, Any] = {}
-        _copies[id(value)] = value, deepcopy(value, memo) if _has_set(value, memo, []) else value
-    return _copies[id(value)][1]
+    if id(value) in _copies:
+        return _copies[id(value)]
+    if len(_originals) > REMEMBERED:
+        _copies.clear()
+        _originals.clear()
+    return deepcopy(value, _copies) if _has_set(value, _copies, _originals) else value
 
 
 def _has_set(value: Any, memo: dict[int, Any], alive: list[object]) -> bool:

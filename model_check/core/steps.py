@@ -48,7 +48,8 @@ class Steps:
         return number
 
     def values_of(self, numbers: Iterable[int]) -> list[Any]:
-        return [*map(self.values.__getitem__, numbers)]
+        values = self.values
+        return [values[number] for number in numbers]
 
     def initial_facts(self, states: Sequence[Any]) -> list[int]:
         """Return the numbers of the facts that an initial state has."""

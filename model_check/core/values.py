@@ -202,8 +202,12 @@ def _is_cache(value: object, name: str, held: object) -> bool:
 
 
 def _of_tuple(value: tuple[Any, ...], within: tuple[int, ...]) -> Hashable:
-    if type(value) is tuple and PLAIN.issuperset(map(type, value)):
-        return value
+    if type(value) is tuple:
+        for item in value:  # for short tuples, a loop is twice as fast as ``all`` or ``map``
+            if type(item) not in PLAIN:
+                break
+        else:
+            return value
     return type(value), *[
         v if type(v) in PLAIN else _READERS[v.__class__](v, within) for v in value
     ]

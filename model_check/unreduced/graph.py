@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable, Sequence
-from itertools import product
+from itertools import batched, product
 from typing import Any
 
 import numpy as np
@@ -23,9 +23,23 @@ from model_check.channels.network import (
     with_sent,
 )
 from model_check.channels.reduction_eligibility import has_constraint
-from model_check.core.arrays import Native, Rows, Words, address, assign, distinct, view
+from model_check.core.arrays import (
+    Indices,
+    Native,
+    Objects,
+    Rows,
+    Words,
+    address,
+    assign,
+    distinct,
+    pointer,
+    prepare,
+    unique,
+    view,
+)
+from model_check.core.invariants import Tally
 from model_check.core.model import AnyOutcome
-from model_check.core.properties import AllMessages, AllStates, Property, truth
+from model_check.core.properties import AllMessages, AllStates, truth
 from model_check.core.quantifiers import FACTS, Combinations
 from model_check.core.values import Numbered
 from model_check.model import AnyModel, Channel
@@ -39,6 +53,8 @@ Buffers = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 Arrival = tuple[int, int, int]
 """A sender, a message, and the buffer that remains after it has arrived."""
+Question = tuple[int, ...]
+"""A ``struct question``."""
 Answer = tuple[int, list[int]]
 """A number of transitions, and a ``struct step`` of four numbers for each that has an effect."""
 LOST = 0
@@ -49,6 +65,7 @@ FLAGS, CHANGES_PROCESS, CONTINUES = lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUE
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
 """The number of states between two checks of the limits in ``lose_all``."""
+QUESTION = len(ffi.typeof("struct question").fields)
 VISIT = np.dtype([(name, np.uint32) for name, _ in ffi.typeof("struct visit").fields])
 
 
@@ -62,6 +79,7 @@ class Graph(Native):
         self.model = model
         self.processes = tuple(model.processes)
         self.steps = LabelledSteps(model, with_facts=with_facts)
+        self.objects = Objects(self.steps.values)
         links = product(self.processes, repeat=2)
         every = (model.channel(*link) if link[0] != link[1] else Channel() for link in links)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
@@ -75,16 +93,26 @@ class Graph(Native):
         """The contents of channels, with their source and target; the first is an empty channel."""
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
+        self.passed = 0
+        """The number of further ones, which have not failed and give properties no arguments."""
         self.rejected: dict[tuple[int, int], list[int]] = {}
         """By component and incoming lossy channel: the deliverable messages that enable no step."""
         self._checks_deadlock = checks_deadlock(model)
         self._has_constraint = has_constraint(model)
         self._parts = array("I")
+        self._sent: list[tuple[int, Buffers]] = []
+        """The messages in flight from a process, with its position."""
+        self._parts_of: dict[tuple[int, Buffers], Numbers] = {}
         self._has_edges = with_edges
         self._arrivals: dict[int, list[Arrival]] = {}
         self._repeated: dict[tuple[int, Arrival], Answer] = {}
         """The steps for a message that stays in its channel; they are the same for every buffer."""
-        self.serve(self.struct.steps, self._steps_of)
+        self._asker = 0
+        """The first state that has the question which is being answered."""
+        self._links: set[tuple[int, int]] = set()
+        for rows in self.struct.asked, self.struct.states.rows, self.struct.states.prefixes:
+            Rows(2, rows)  # only the kernel reads these; packing sets the width of states
+        prepare(self.struct.steps)
         self.serve(self.struct.components, self._with_buffer)
         self.serve(self.struct.unions, self._union)
         assign(self.struct.first, np.zeros(1))
@@ -93,8 +121,7 @@ class Graph(Native):
         begins = [self.first_components(states) for states in initial]
         self.struct.processes = len(begins[0])
         self.struct.kinds = address(self.steps.kind_of_cause)
-        self.states = Rows(len(begins[0]) + 1, self.struct.states)
-        """Each state is a row: one component per process, and its set of facts."""
+        self.struct.states.width = len(begins[0]) + 1
         for states, components in zip(initial, begins, strict=True):
             facts = self.steps.sets[tuple(self.steps.initial_facts(states))]
             self.call(lib.add_initial_components, [*components, facts])
@@ -103,6 +130,7 @@ class Graph(Native):
     def first_components(self, states: Sequence[Any]) -> list[int]:
         """Return a number for each process's initial state with the messages that it has sent."""
         sent: list[Buffers] = [((),) * len(states)] * len(states)
+        self.link({(p, p) for p in range(len(states))})
         for source, target, message in initial_messages(self.model, states):
             p = self.processes.index(source)
             q = self.processes.index(target)
@@ -113,39 +141,48 @@ class Graph(Native):
             for position, state in enumerate(states)
         ]
 
+    def link(self, links: set[tuple[int, int]]) -> None:
+        """Tell the kernel which processes may have an input from which."""
+        if not links <= self._links:
+            self._links |= links
+            assign(self.struct.links, np.array(sorted(self._links)))
+
+    def components_in(self, states: Indices) -> Words:
+        """Return each state as a row: one component per process, and its set of facts."""
+        return self._unpacked(states, lib.ITSELF)[:, :-1]
+
+    def _unpacked(self, states: Indices, part: int) -> Words:
+        """Return each state as a row: a part of each component, its set of facts, and a zero."""
+        rows = np.empty((len(states), self.struct.states.width + 1), np.uint32)
+        which = np.ascontiguousarray(states, np.uint32)
+        lib.unpack_states(self.struct, pointer(which), len(rows), part, pointer(rows))
+        return rows
+
+    def fact_sets(self) -> list[int]:
+        """Return the numbers of the sets of facts in all states."""
+        width = self.struct.states.width
+        return [*{*view(self.struct.states.numbers)[width - 1 :: width].tolist()}]
+
     # --- What properties see ----------------------------------------------------------------------
 
     def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
         """Return global states as rows of numbers: processes, facts, and messages if requested."""
-        rows = self.states.all().take(states, axis=0)
-        messages: Words = np.zeros(len(rows), np.uint32)
+        rows = self._unpacked(states, lib.STATE)
         if with_messages:
-            components = np.flatnonzero(np.bincount(rows[:, :-1].reshape(-1)))
-            buffers = Numbered[tuple[int, Buffers]]()
-            sent = np.zeros(len(self.components), np.uint32)
-            sent[components] = [
-                buffers[self.components.all[component][::2]] for component in components.tolist()
-            ]
-            networks = sent.take(rows[:, :-1])
+            networks = self._unpacked(states, lib.SENT)[:, :FACTS]
             which, first = distinct(networks)
-            tokens = [self._tokens(*buffer) for buffer in buffers.all]
+            tokens = {n: self._tokens(*self._sent[n]) for n in unique(networks[first]).tolist()}
             sets = (sum(map(tokens.__getitem__, row), ()) for row in networks[first].tolist())
-            messages = np.array([*map(self.steps.sets.__getitem__, sets)])[which]
-        return np.column_stack([self._processes_of(rows), rows[:, -1], messages])
+            rows[:, -1] = np.array([*map(self.steps.sets.__getitem__, sets)])[which]
+        return rows
 
-    def to_check(self, states: Words, properties: Sequence[Property]) -> Words:
-        """Return those new states in which these properties may have a new verdict."""
+    def to_check(self, states: Words, tallies: Sequence[Tally]) -> Words:
+        """Return those new states in which these properties are still to be checked."""
         return states
 
     def processes_in(self, states: Words) -> Words:
         """Return the table [state, process] -> the number of its process state."""
-        return self._processes_of(self.states.all().take(states, axis=0))
-
-    def _processes_of(self, rows: Words) -> Words:
-        parts = np.frombuffer(self._parts, np.uint32)
-        first: Words = rows[:, :-1] * (BUFFERS + self.struct.processes)
-        processes: Words = parts.take(first + int(lib.STATE))
-        return processes
+        return self.rows_of(states)[:, :FACTS]
 
     def _tokens(self, position: int, sent: Buffers) -> Numbers:
         """Return the numbers of the messages in flight from the process at a position."""
@@ -160,9 +197,9 @@ class Graph(Native):
         """Return the values with these numbers."""
         return self.steps.values_of(tokens)
 
-    def states_of(self, numbers: Iterable[int]) -> list[Any]:
+    def states_of(self, numbers: Indices) -> list[Any]:
         """Return the process states with these numbers."""
-        return self.values_of(numbers)
+        return self.objects.take(numbers)
 
     def tokens_of(self, number: int) -> Numbers:
         """Return the members of the set with this number."""
@@ -170,7 +207,7 @@ class Graph(Native):
 
     def at(self, state: int) -> tuple[Any, ...]:
         """Return the states of the processes in a state."""
-        return tuple(self.states_of(self.processes_in(np.array([state]))[0].tolist()))
+        return tuple(self.states_of(self.processes_in(np.array([state]))[0]))
 
     # --- Paths ------------------------------------------------------------------------------------
 
@@ -201,7 +238,14 @@ class Graph(Native):
         """Expand up to ``limit`` states."""
         if self._has_constraint:  # it has to be evaluated before a state is expanded
             limit = min(limit, self.counters.queued)
-        self.call(lib.expand_states, self.counters.expanded + limit)
+        end, answers = self.counters.expanded + limit, ffi.NULL
+        expand, asked = lib.expand_states, self.struct.questions
+        kinds, known_kinds = self.steps.kind_of_cause, 0
+        while size := self.call(expand, end, answers):
+            words = self.answers(batched(ffi.unpack(asked.at, size), QUESTION, strict=False))
+            answers = array("I", words).tobytes()  # cffi would convert a list three times as slowly
+            if len(kinds) > known_kinds:  # the table may have moved
+                self.struct.kinds, known_kinds = address(kinds), len(kinds)
         self._apply_constraint()
 
     def _apply_constraint(self) -> None:
@@ -223,7 +267,7 @@ class Graph(Native):
     def size_bytes(self) -> int:
         """Return the memory of the states, their index, their paths and the queue."""
         struct = self.struct
-        arrays = struct.states.words, struct.states.index, struct.visits, struct.queue
+        arrays = struct.states.rows.words, struct.states.rows.index, struct.visits, struct.queue
         return sum(4 * one.count for one in arrays)
 
     def queue(self, first: int = 0, end: int | None = None) -> Words:
@@ -256,14 +300,7 @@ class Graph(Native):
             poll()
             self.expand(LOST_AT_ONCE)
 
-    # --- Kernel callbacks -------------------------------------------------------------------------
-
-    def _steps_of(self, component: int, buffer: int) -> list[int]:
-        known = len(kinds := self.steps.kind_of_cause)
-        count, encoded = self.answer(component, buffer)
-        if len(kinds) > known:
-            self.struct.kinds = address(kinds)
-        return [count, len(encoded) // 4, *encoded]
+    # --- The questions of the kernel --------------------------------------------------------------
 
     def _with_buffer(self, component: int, buffer: int) -> list[int]:
         position, state, sent = self.components.all[component]
@@ -277,19 +314,21 @@ class Graph(Native):
         """Intern a process state together with the messages in flight from it."""
         new = len(self.components)
         if (number := self.components[position, state, sent]) == new:
-            self._parts.extend([state, number, *[0] * len(sent)])
+            parts = self._parts_of.get((position, sent)) or self._new_parts(position, sent)
+            self._parts.extend((state, number, *parts))
             self.struct.parts = address(self._parts)
-            if any(sent):
-                first = number * (BUFFERS + len(sent))
-                for target, content in enumerate(sent):
-                    if content:
-                        self._parts[first + BUFFERS + target] = self.buffers[
-                            position, target, content
-                        ]
-                if self._loses[position]:
-                    lossless = self._lossless(position, sent)
-                    self._parts[first + lib.WITHOUT] = self.component(position, state, lossless)
+            if self._loses[position] and any(sent):
+                without = self.component(position, state, self._lossless(position, sent))
+                self._parts[number * (BUFFERS + len(sent)) + lib.WITHOUT] = without
         return number
+
+    def _new_parts(self, position: int, sent: Buffers) -> Numbers:
+        """Intern the messages in flight from a process: all together, and each of its buffers."""
+        self.link({(to, position) for to, content in enumerate(sent) if content})
+        buffers = (self.buffers[position, to, one] if one else 0 for to, one in enumerate(sent))
+        parts = self._parts_of[position, sent] = len(self._sent), *buffers
+        self._sent.append((position, sent))
+        return parts
 
     def _lossless(self, position: int, sent: Buffers) -> Buffers:
         """Return the messages in flight that cannot be lost."""
@@ -298,10 +337,21 @@ class Graph(Native):
 
     # --- The steps of a process -------------------------------------------------------------------
 
-    def answer(self, component: int, buffer: int, /) -> Answer:
-        """Return a process's steps for one incoming channel, or else its actions and losses."""
-        if not buffer:
-            return self._own_steps(component)
+    def answers(self, questions: Iterable[Question]) -> list[int]:
+        """Return the words of the answers to the kernel's questions, one after the other."""
+        words: list[int] = []
+        for component, buffer, _, asker in questions:
+            self._asker = asker
+            if buffer:
+                count, steps = self._delivered(component, buffer)
+            else:
+                count, steps = self._own_steps(component)
+            words += count, len(steps) // 4
+            words += steps
+        return words
+
+    def _delivered(self, component: int, buffer: int) -> Answer:
+        """Return a process's steps for one incoming channel."""
         encoded: list[int] = []
         total = 0
         repeated = self._repeated
@@ -371,7 +421,7 @@ class Graph(Native):
             if after is None:
                 continue
             if step.unchecked is not None:
-                self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
+                self.unchecked.append((self._asker, step.cause, step.unchecked))
                 step.unchecked = None
             count, flags = count + 1, moves * CHANGES_PROCESS
             stays = not moves and rest == SAME_BUFFER

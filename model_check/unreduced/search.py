@@ -17,9 +17,9 @@ import numpy as np
 from model_check.channels.deadlock import NO_DEADLOCK, checks_deadlock, deadlock_in
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
-from model_check.core.arrays import Words, distinct, unique, view
+from model_check.core.arrays import Words, distinct, view
 from model_check.core.invariants import PropertyChecker, Tally
-from model_check.core.properties import AllMessages, AnyMessage, Now, Property
+from model_check.core.properties import NO_EXCEPTION, AllMessages, AnyMessage, Now, Property
 from model_check.core.quantifiers import FAILS, HOLDS, Combinations
 from model_check.core.search_loop import Finding, Loop, Stopwatch
 from model_check.core.values import Numbering, among
@@ -73,7 +73,7 @@ class UnreducedSearch(Loop):
         return bool(is_nearest) or super().is_finished()
 
     def facts(self) -> list[object]:
-        recorded = unique(self.graph.states.all()[:, -1]).tolist() if self.table.with_facts else ()
+        recorded = self.graph.fact_sets()
         return self.table.values_of({f for n in recorded for f in self.graph.tokens_of(n)})
 
     def size_bytes(self) -> int:
@@ -107,7 +107,7 @@ class UnreducedSearch(Loop):
 
     def _check_states(self) -> None:
         states, self._queued = self.graph.queue(self._queued), self.counters.states
-        of_states = [tally.property for _, tallies in self.checker.groups for tally in tallies]
+        of_states = [tally for _, tallies in self.checker.groups for tally in tallies]
         states = self.graph.to_check(states, of_states)
         for prop, row in self.checker.check_states(self._rows_of(states)) if len(states) else ():
             self._add_finding(prop, states[row])
@@ -115,6 +115,8 @@ class UnreducedSearch(Loop):
     def _check_steps(self) -> None:
         """Check the steps that are newly enabled, and the new edges for refinements."""
         steps, self.graph.unchecked = self.graph.unchecked, []
+        passed, self.graph.passed = self.graph.passed, 0
+        self.checker.tallies[NO_EXCEPTION.name].count(np.full(passed, HOLDS))
         verdicts = self.checker.check_steps([outcome for _, _, outcome in steps])
         for row, prop in np.argwhere(verdicts == FAILS).tolist():
             state, cause, _ = steps[row]

@@ -15,17 +15,15 @@ from typing import Any
 import numpy as np
 
 from model_check.channels.shared_memory import MemoryWasRead, Shared, Threads, Turn
-from model_check.core.arrays import Rows, Words
+from model_check.core.arrays import Indices, Words, pointer
 from model_check.core.errors import FAULTS, ModelError, definition_of
-from model_check.core.model import AnyOutcome, Outcome
-from model_check.core.properties import AnyState, Property
-from model_check.core.quantifiers import AT_ONCE
-from model_check.core.values import MET, PLAIN
-from model_check.soundness.purity import repeats
-from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Answer, Graph
-
-NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
-"""The outcome that action properties see for a thread's step."""
+from model_check.core.invariants import Tally
+from model_check.core.properties import AnyState
+from model_check.core.quantifiers import AT_ONCE, FAILS, codes_of
+from model_check.core.values import MET, PLAIN, same, show
+from model_check.soundness.purity import impure, repeats
+from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Graph, Question
+from model_check.unreduced.kernel import lib
 
 
 class Interleaving(Graph):
@@ -33,6 +31,8 @@ class Interleaving(Graph):
 
     model: Threads
     _positions = 0
+    _is_memory_read = False
+    """Whether a property has read the memory."""
 
     def first_components(self, states: Sequence[Any]) -> list[int]:
         """Return the interned parts of an initial state: each thread's state, and the memory."""
@@ -42,8 +42,8 @@ class Interleaving(Graph):
             raise error.at(definition_of(self.model.begin))
         self._positions = len(shared.threads) + 1
         self.struct.has_memory = True
-        self._threads_seen = Rows(len(shared.threads)) if shared.threads else None
-        self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
+        self.link({(thread, len(shared.threads)) for thread in range(len(shared.threads))})
+        self._turns: list[dict[object, tuple[int, str, int]]] = [{} for _ in shared.threads]
         """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
 
@@ -54,92 +54,117 @@ class Interleaving(Graph):
     def processes_in(self, states: Words) -> Words:
         return states[:, None]
 
-    def states_of(self, numbers: Iterable[int]) -> list[Any]:
-        rows = self.states.all().take(np.fromiter(numbers, np.int64), axis=0)
+    def states_of(self, numbers: Indices) -> list[Any]:
+        rows = self.components_in(numbers)
         made = self._without_memory(rows)
-        _set_all(made, "memory", self.values_of(rows[:, -2].tolist()))
+        _set_all(made, "memory", self.objects.take(rows[:, -2]))
         return made
 
     def _without_memory(self, rows: Words) -> list[Shared]:
         made = [*map(object.__new__, repeat(Shared, len(rows)))]  # three times as fast
-        _set_all(made, "threads", zip(*map(self.values_of, rows.T[:-2].tolist()), strict=True))
+        columns = self.objects.take(rows.T[:-2])
+        _set_all(made, "threads", zip(*columns, strict=True) if columns else repeat(()))
         return made
 
-    def to_check(self, states: Words, properties: Sequence[Property]) -> Words:
-        """Return one state for each new tuple of threads, while no property reads the memory.
+    def to_check(self, states: Words, tallies: Sequence[Tally]) -> Words:
+        """Check each new tuple of threads here, while no property reads the memory or fails.
 
         Each property is first called without a memory. If it gets by, no memory could matter.
         """
-        if self._threads_seen is None or any(p.over != (AnyState(),) for p in properties):
+        if self._is_memory_read or any(t.property.over != (AnyState(),) for t in tallies):
             return states
-        rows = self.states.all().take(states, axis=0)
-        _, new = self._threads_seen.number(rows[:, :-2])
+        new = states.copy()
+        new = new[: self.call(lib.with_new_threads, pointer(new), len(new))]
+        verdicts = np.empty((len(tallies), len(new)), np.int8)
+        rows = self.components_in(new)
         reads = MemoryWasRead.times
         with suppress(MemoryWasRead):
             for begin in range(0, len(new), AT_ONCE):
-                arguments = [*zip(self._without_memory(rows[new[begin : begin + AT_ONCE]]))]
-                for prop in properties:
-                    prop.verdicts(arguments)
+                arguments = [*zip(self._without_memory(rows[begin : begin + AT_ONCE]))]
+                for tally, found in zip(tallies, verdicts, strict=True):
+                    found[begin : begin + AT_ONCE] = codes_of(tally.property.verdicts(arguments))
         if MemoryWasRead.times != reads:
-            self._threads_seen = None
+            self._is_memory_read = True
             return states
-        found: Words = states[new]
-        return found
+        if FAILS in verdicts:
+            return new
+        for tally, found in zip(tallies, verdicts, strict=True):
+            tally.count(found)
+        return states[:0]
 
     def lose_all(self, poll: Callable[[], None]) -> None:
         """Do nothing: shared memory loses nothing."""
 
-    def answer(self, component: int, memory_number: int, /) -> Answer:
-        """Return the steps of a thread, given its state and the memory."""
-        encoded: list[int] = []
-        steps = self.steps
-        number = self.steps.number
-        expanding = self.struct.expanding
-        own, thread = divmod(component, self._positions)
-        state = steps.values[own]
-        memory = steps.values[memory_number]
-        for choice in self.model.choices(thread, state, memory):
-            key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
-            turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
-            result = self._step(turn, kind, thread, state, memory, choice)
-            after = own
-            left = memory_number
-            checked = result
-            if type(result) is not str:
-                after = own if result[0] is state else number("a state", result[0])
+    def answers(self, questions: Iterable[Question]) -> list[int]:
+        """Return the steps of each thread, given its state and the memory."""
+        words: list[int] = []
+        steps, values, number = self.steps, self.steps.values, self.steps.number
+        for own_number, memory_number, thread, asker in questions:
+            own, memory, turns = values[own_number], values[memory_number], self._turns[thread]
+            choices = self.model.choices(thread, own, memory)
+            words += len(choices), len(choices)
+            listed = len(words) - 1
+            for choice in choices:
+                key = choice if type(choice) in PLAIN else (number("a choice", choice),)
+                turn, kind, cause = turns.get(key) or self._turn(key, Turn(thread, choice))
+                result = self._step(turn, kind, thread, own, memory, choice)
+                if isinstance(result, str):
+                    self.unchecked.append((asker, cause >> FLAGS, result))
+                    words += own_number, memory_number, 0, cause
+                    continue
+                self.passed += 1
+                after = own_number if result[0] is own else number("a state", result[0])
                 left = memory_number if result[1] is memory else number("the memory", result[1])
-                checked = NO_ARGUMENTS
-                if after == own and left == memory_number:
-                    cause = steps.cause(kind, (0, None, turn, 0, (), False)) << FLAGS
-            self.unchecked.append((expanding, cause >> FLAGS, checked))
-            encoded += after, left, 0, cause
-        return len(encoded) // 4, encoded
+                if after != own_number or left != memory_number:
+                    words += after, left, 0, cause
+                elif self._has_edges:
+                    idle = steps.cause(kind, (0, None, turn, 0, (), False))
+                    words += after, left, 0, idle << FLAGS
+                else:
+                    words[listed] -= 1
+        return words
 
-    def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
+    def _turn(self, key: object, turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)
         kind, prevents_deadlock = self.steps.about(None, number)
         cause = self.steps.cause(kind, (0, None, number, 0, (), True)) << FLAGS
-        self._turns[key] = number, kind, cause | CHANGES_PROCESS | prevents_deadlock * CONTINUES
-        return self._turns[key]
+        flags = CHANGES_PROCESS | prevents_deadlock * CONTINUES
+        return self._turns[turn.thread].setdefault(key, (number, kind, cause | flags))
 
-    def _step(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
-        """Return the state and the memory after a step, or its error. Most steps bypass ``act``."""
-        if not (MET.sets or repeats(self.steps.count + 1)):
-            try:
-                found: object = self.model.step(thread, own, memory, choice)
-            except FAULTS:  # it is repeated below to report the error
-                found = None
-            if type(found) is tuple and len(found) == 2:
-                self.steps.count += 1
-                self.steps.by_kind[kind] += 1
-                return found
+    def _step(
+        self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any
+    ) -> tuple[Any, Any] | str:
+        """Return the state and the memory after a step, or its error.
+
+        ``act`` builds a global state, so it is called only to report an error or to reorder sets.
+        """
+        steps = self.steps
+        try:
+            found = None if MET.sets else self.model.step(thread, own, memory, choice)
+        except FAULTS:
+            found = None
+        if type(found) is tuple and len(found) == 2:
+            steps.count += 1
+            steps.by_kind[kind] += 1
+            if times := repeats(steps.count):
+                self._repeat(times, kind, found, thread, own, memory, choice)
+            return found
         state = Shared((own,) * (thread + 1), memory)
-        result = self.steps.outcomes(kind, self.model.act, 0, state, self.steps.values[turn])
-        return (
-            result
-            if isinstance(result, str)
-            else (result[0].state.threads[-1], result[0].state.memory)
-        )
+        result = steps.outcomes(kind, self.model.act, 0, state, steps.values[turn])
+        if isinstance(result, str):
+            return result
+        return result[0].state.threads[-1], result[0].state.memory
+
+    def _repeat(self, times: int, kind: str, found: tuple[Any, Any], *arguments: Any) -> None:
+        """Raise ``ModelError`` unless a step gives the same again."""
+        step = self.model.step
+        for _ in range(times):
+            try:
+                own, memory = again = step(*arguments)
+            except FAULTS:
+                raise impure(kind, "an outcome, and then an exception", step) from None
+            if not (same(own, found[0]) and same(memory, found[1])):
+                raise impure(kind, f"{show(found)}, and then {show(again)}", step)
 
 
 def _set_all(states: Sequence[Shared], name: str, values: Iterable[object]) -> None:

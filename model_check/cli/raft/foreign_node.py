@@ -59,6 +59,9 @@ class NodeSelection(Selection):
     model: NodeModel
     rises: bool = False
 
+    def bounds(self) -> list[str]:
+        return [self.model.size(), str(self.model.bounds)]
+
     def header(self, options: Options) -> list[str]:
         title = ", ".join([self.model.name, *options.set])
         bounds = "rising bounds" if self.rises else self.model.bounds

@@ -1,4 +1,4 @@
-/* Memoised calls from C to Python: the only way in which a kernel learns anything about a model. */
+/* Memoised answers of Python: the only way in which a kernel learns anything about a model. */
 
 struct slot {
     id left, right; /* the question */
@@ -34,22 +34,31 @@ static void rehash(struct memo *memo)
     free_array(&old);
 }
 
-/* Call Python and store its answer, which invalidates pointers to earlier answers. */
+/* Store an answer: a value, and `size` more words. This invalidates pointers to earlier answers. */
+static struct slot remember(struct memo *memo, id left, id right, id value, const id *rest,
+                            size_t size)
+{
+    if (memo->answers.count + size + 2 > UINT32_MAX)
+        fail();
+    size_t number = memo->questions.count / 3;
+    if (4 * number >= memo->slots.count / WORDS(struct slot)) /* sparse, as probing is slow */
+        rehash(memo);
+    push(&memo->answers, number);
+    struct slot slot = {left, right, value, memo->answers.count};
+    memcpy(append(&memo->answers, size), rest, size * sizeof(id));
+    memcpy(append(&memo->questions, 3), &slot, 3 * sizeof(id));
+    return *slot_of(memo, left, right) = slot;
+}
+
+/* Call Python, and store its answer. */
 static struct slot ask(struct memo *memo, id left, id right)
 {
     jmp_buf *caller = on_failure; /* the callback may enter a kernel, too */
     const id *answer = memo->function(left, right);
     on_failure = caller;
-    if (!answer || memo->answers.count + answer[0] > UINT32_MAX)
+    if (!answer)
         fail();
-    size_t number = memo->questions.count / 3, rest = answer[0] - 2;
-    if (4 * number >= memo->slots.count / WORDS(struct slot)) /* sparse, as probing is slow */
-        rehash(memo);
-    push(&memo->answers, number);
-    struct slot slot = {left, right, answer[1], memo->answers.count};
-    memcpy(append(&memo->answers, rest), answer + 2, rest * sizeof(id));
-    memcpy(append(&memo->questions, 3), &slot, 3 * sizeof(id));
-    return *slot_of(memo, left, right) = slot;
+    return remember(memo, left, right, answer[1], answer + 2, answer[0] - 2);
 }
 
 /* Return the answer to a question; ask Python if it is new. */

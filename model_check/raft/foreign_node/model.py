@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
 
-from model_check.model import AnyFact, Look, Model, Omission, Property, Witness
+from model_check.model import AnyFact, Look, Model, Omission, Outcome, Property, Witness
 from model_check.raft.foreign_node import texts
 from model_check.raft.foreign_node.host import (
     HEARTBEAT,
@@ -119,17 +119,18 @@ class NodeModel(Model[NodeState, Message | Read, Event, Any]):
 
     def _step(self, process: int, state: NodeState, event: Event, call: Call) -> Step:
         step = step_of(state, event, call.effects)
-        sends = [*step.sends]
+        sends = step.sends
         if self.host.has_reads and Committed in map(type, step.facts):
             # A step sees only one node. So a read is a message, from a client of the committer.
-            sends += [(target, Read(step.state.commit)) for target in self.processes]
-        after = replace(
-            step.state,
-            reads=state.reads + (isinstance(event, Read) and call.saved != state.saved),
-            to_itself=state.to_itself | {message for to, message in sends if to == process},
-            saved=call.saved,
-        )
-        return replace(step, state=after, sends=tuple(s for s in sends if s[0] != process))
+            sends = *sends, *((target, Read(step.state.commit)) for target in self.processes)
+        to_itself = state.to_itself
+        if own := {message for to, message in sends if to == process}:
+            to_itself |= own
+            sends = tuple(send for send in sends if send[0] != process)
+        reads = state.reads + (isinstance(event, Read) and call.saved != state.saved)
+        now = step.state
+        after = NodeState(now.line, now.parsed, now.proposed, reads, to_itself, call.saved)
+        return Outcome(state=after, sends=sends, facts=step.facts, step=step.step)
 
     def _exceeds_bounds(self, process: int, before: NodeState, event: Event, did: Effects) -> bool:
         bounds, after, first = self.bounds, state_in(did.line), self.nodes.first[0].term

@@ -70,7 +70,7 @@ def step_of(state: NodeState, event: Event, effects: Effects) -> Step:
         found.append(CommandCommitted(after.current_term))
         proposed = 0
     return Outcome(
-        state=NodeState(effects.line, after, reported.machine, proposed),
+        state=NodeState(effects.line, reported.parsed, proposed),
         sends=tuple((id_of(to), message) for to, message in effects.sent),
         facts=tuple(found),
         step=(state_in(state.line), reported),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from dataclasses import replace
 from functools import lru_cache, partial
 from math import inf
 from typing import NamedTuple
@@ -16,6 +15,7 @@ from model_check.raft.foreign_node.protocol import Start
 from model_check.raft.foreign_node.saving import Saved, Saver, place_of_difference
 from model_check.raft.foreign_node.states import NodeState, id_of, names_of, state_in
 from model_check.reporting.limits import LimitReached
+from spec._util.fast_replace import replace
 
 REPETITIONS = 40
 """If so many equal events in a row each change a node, it counts as having endless states."""

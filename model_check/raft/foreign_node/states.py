@@ -18,6 +18,7 @@ from spec.log import last_index
 from spec.state import Candidate, Leader, Log, Server, ServerId
 
 KNOWN, REQUIRED = FIELDS | {"machine"}, ("term", "role", "commit", "entries")
+ENCODER = msgspec.json.Encoder(order="deterministic")
 CANDIDATE = Candidate(votes_granted=frozenset())
 
 
@@ -43,9 +44,9 @@ class NodeState:
     """What a node reports, and what its clients wait for."""
 
     line: str
-    """Its ``state()`` as a line of a trace, which the next two fields spell out."""
-    server: Server
-    machine: Machine | None = None
+    """Its ``state()`` as a line of a trace."""
+    parsed: Content
+    """The ``server`` and the ``machine`` in that line. A search compares only the line."""
     proposed: int = 0
     """The index of the latest command, while this leader has yet to commit it; otherwise 0."""
     reads: int = 0
@@ -54,6 +55,16 @@ class NodeState:
     """In a search, whose network connects only different nodes: what it has sent to itself."""
     saved: Content | None = None
     """In a search, the node itself with its disk."""
+
+    @property
+    def server(self) -> Server:
+        server: Server = self.parsed.value[0]
+        return server
+
+    @property
+    def machine(self) -> Machine | None:
+        machine: Machine | None = self.parsed.value[1]
+        return machine
 
     @property
     def role(self) -> str:
@@ -100,7 +111,7 @@ def line_of(name: str, state: Mapping[str, Any], names: Collection[str]) -> str:
         entries = [[each, None] if type(each) is int else each for each in state["entries"]]
         fields = {"from": snapshot[0] + 1, **state, "node": name, "entries": entries}
         fields["snapshot"] = snapshot if any(snapshot) else None
-        return msgspec.json.encode(fields, order="deterministic").decode()
+        return ENCODER.encode(fields).decode()
     except TypeError as error:
         raise TypeError(f"cannot be written as JSON: {error}") from None
 
@@ -118,11 +129,11 @@ def state_in(line: str) -> NodeState:
     text = msgspec.json.encode([fields["snapshot"], fields["from"], fields["entries"]])
     log = _first_of(Content(server.log, key=text))
     server = replace(server, server_id=id_of(change.node), role=role, log=log)
-    if "machine" not in fields:
-        return NodeState(line, server)
-    applied = server.commit_index if change.applied is None else change.applied
-    contents = msgspec.json.encode(fields["machine"]).decode()
-    return NodeState(line, server, Machine(applied, contents))
+    machine = None
+    if "machine" in fields:
+        applied = server.commit_index if change.applied is None else change.applied
+        machine = Machine(applied, msgspec.json.encode(fields["machine"]).decode())
+    return NodeState(line, Content((server, machine), key=line))
 
 
 @lru_cache(1 << 16)

@@ -1,33 +1,69 @@
-/* Breadth-first search of every state. Read kernel.h first. */
+/*
+ * Breadth-first search of every state. Read kernel.h first.
+ *
+ * A batch of states passes through four stages: their inputs are listed, the steps for those are
+ * looked up, their successors are packed, and these are visited. What a stage reads at random is
+ * prefetched by a loop that does nothing else, since only then do many cache misses overlap.
+ */
 
 #include "../../core/kernel/arrays.c"
 #include "../../core/kernel/memo.c"
 #include "../../core/kernel/kernel.h"
+#include "packed.h"
+#include "packed.c"
 #include "kernel.h"
 
-enum { AT_ONCE = 32 }; /* this many states are expanded together, so that cache misses overlap */
+enum { AT_ONCE = 256 };          /* the states of a batch; all that they need fits into the cache */
+enum { CACHED_WORDS = 1 << 16 }; /* a smaller table is not worth prefetching */
 
+/* A state of the batch. */
+struct origin {
+    id state;
+    id inputs, successors; /* how many there are, up to its own */
+    id flags;              /* the union of the causes of its steps */
+    id row[];              /* components and facts */
+};
+
+/* Process `p` reads a buffer of `q`, or nothing, or the memory. */
+struct input {
+    id key, buffer; /* in `steps`; threads may have equal states, so their keys include `p` */
+    id p, q;
+    id transitions, offset; /* of the answer; the offset is 0 until that is known */
+};
+
+/* Python gives numbers. `add_answer` replaces those of the component and of the memory by their
+   codes, so that a successor is packed without a lookup. */
 struct step {
     id component, buffer; /* after the step */
-    id facts;      /* the facts that it records */
+    id facts;             /* the facts that it records */
     id cause;
 };
 
-/* A state in the batch. */
 struct successor {
     uint64_t hash;
     id cause;
-    id row[]; /* components and facts, padded so that the next successor is aligned */
+    id guess;   /* the number that it probably has */
+    id words[]; /* packed, and padded so that the next successor is aligned */
 };
 
-static inline size_t successor_words(const struct graph *g)
+static inline size_t origin_words(const struct graph *g)
 {
-    return WORDS(struct successor) + g->states.width / 2 * 2;
+    return WORDS(struct origin) + g->states.width;
 }
 
-static inline const id *leaves_of(const struct graph *g, id state)
+static inline struct origin *origin_at(const struct graph *g, size_t i)
 {
-    return g->states.words.at + state * g->states.width;
+    return (struct origin *)(g->origins.at + i * origin_words(g));
+}
+
+static inline size_t successor_words(size_t width)
+{
+    return WORDS(struct successor) + width + width % 2;
+}
+
+static inline struct successor *successor_at(const id *successors, size_t i, size_t width)
+{
+    return (struct successor *)(successors + i * successor_words(width));
 }
 
 static inline struct visit *visit_of(const struct graph *g, id state)
@@ -40,59 +76,129 @@ static inline id part_of(const struct graph *g, id component, size_t part)
     return g->parts[component * (BUFFERS + g->processes) + part];
 }
 
-/* --- The successors of one state -------------------------------------------------------------- */
+/* --- The successors of a batch ---------------------------------------------------------------- */
 
-/* Append to the batch the successors by steps of `p` that read `buffer` from `q`. Return the union of
-   their causes. */
-static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q, id buffer)
+/* Write the inputs of a state from `input` on, and return their end. */
+static inline struct input *inputs_of(const struct graph *g, const struct origin *origin,
+                                      struct input *restrict input)
 {
-    size_t n = g->processes;
-    struct slot row = recall(&g->steps, g->has_memory ? from[p] * n + p : from[p], buffer);
-    const struct step *step = (const void *)(g->steps.answers.at + row.offset + 1);
-    id flags = 0, listed = g->steps.answers.at[row.offset];
-    g->counters.transitions += row.value;
-    for (id i = 0; i < listed; i++, step++) {
-        id rest = step->buffer == SAME_BUFFER ? buffer : step->buffer;
-        id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
-        bool continues = step->cause & CONTINUES_IF_NEW_FACT && facts != from[n];
-        flags |= step->cause | continues * CONTINUES;
-        g->counters.moves += step->cause & CHANGES_PROCESS;
-        if (step->component == from[p] && rest == buffer && facts == from[n] && !g->has_edges)
-            continue;
-        id other = g->has_memory  ? rest
-                   : rest == buffer ? from[q]
-                                  : recall(&g->components, from[q], rest).value;
-        struct successor *next = (struct successor *)append(&g->batch, successor_words(g));
-        id *to = next->row;
-        for (size_t position = 0; position < n; position++)
-            to[position] = from[position];
-        to[q] = other;
-        to[p] = step->component;
-        to[n] = facts;
-        next->cause = step->cause;
+    const id *row = origin->row;
+    for (const id *link = g->links.at; link < g->links.at + g->links.count; link += 2) {
+        id p = link[0], q = link[1];
+        id key = g->has_memory ? row[p] * g->processes + p : row[p];
+        id buffer = g->has_memory ? row[q] : part_of(g, row[q], BUFFERS + p);
+        *input = (struct input){key, buffer, p, q, 0, 0};
+        input += (buffer != 0) | (p == q) | g->has_memory; /* a branch could not be predicted */
     }
-    return flags;
+    return input;
 }
 
-/* Append all successors of a state to the batch, and note whether a run may end there. */
-static void emit_successors(struct graph *g, id state)
+/* Make the next `count` states of the queue the batch, and list their inputs. */
+static void list_inputs(struct graph *g, size_t count)
 {
-    const id *from = leaves_of(g, g->expanding = state);
-    size_t n = g->processes;
-    id flags = 0;
-    for (size_t p = 0; g->has_memory && p < n - 1; p++)
-        flags |= emit_steps(g, from, p, n - 1, from[n - 1]);
-    for (size_t p = 0; !g->has_memory && p < n; p++) {
-        id sources[n], count = 0;
-        for (size_t q = 0; q < n; q++) { /* without a branch, which could not be predicted */
-            sources[count] = q;
-            count += (part_of(g, from[q], BUFFERS + p) != 0) | (p == q);
-        }
-        for (id i = 0; i < count; i++)
-            flags |= emit_steps(g, from, p, sources[i], part_of(g, from[sources[i]], BUFFERS + p));
+    g->origins.count = g->inputs.count = 0;
+    append(&g->origins, count * origin_words(g));
+    size_t most = count * g->links.count / 2 * WORDS(struct input);
+    struct input *first = (struct input *)append(&g->inputs, most), *end = first;
+    for (size_t i = 0; i < count; i++) { /* in a loop of its own, the cache misses overlap */
+        struct origin *origin = origin_at(g, i);
+        origin->state = g->queue.at[g->counters.expanded + i];
+        unpack(&g->states, origin->state, origin->row);
     }
-    if (!(flags & CONTINUES))
-        push(&g->ends, state);
+    for (size_t i = 0, position = g->counters.expanded; i < count; i++, position++) {
+        struct origin *origin = origin_at(g, i);
+        bool is_outside = position < g->outside.count && g->outside.at[position];
+        end = is_outside ? end : inputs_of(g, origin, end);
+        origin->inputs = end - first;
+        origin->flags = is_outside * CONTINUES;
+    }
+    g->inputs.count = (id *)end - (id *)first;
+}
+
+/* Note in an input where its answer is. Return false if there is none yet. */
+static inline bool look_up(const struct memo *steps, struct input *input)
+{
+    const struct slot *slot = slot_of(steps, input->key, input->buffer);
+    input->transitions = slot->value;
+    input->offset = slot->offset;
+    return slot->offset;
+}
+
+static void add_question(struct graph *g, const struct origin *origin, const struct input *input)
+{
+    size_t known = g->asked.count;
+    if (intern(&g->asked, &input->key, g->asked.width) == known)
+        *(struct question *)append(&g->questions, WORDS(struct question)) =
+            (struct question){origin->row[input->p], input->buffer, input->p, origin->state};
+}
+
+/* Look up the steps for each input, and list the `questions` for those that are unknown. */
+static void look_up_steps(struct graph *g, size_t count)
+{
+    struct input *first = (void *)g->inputs.at, *input = first;
+    const struct memo steps = g->steps; /* a copy stays in registers */
+    if (steps.slots.count > CACHED_WORDS)
+        for (size_t i = 0; i < g->inputs.count / WORDS(struct input); i++)
+            __builtin_prefetch(first_slot(&steps, first[i].key, first[i].buffer));
+    for (size_t i = 0; i < count; i++) {
+        const struct origin *origin = origin_at(g, i);
+        for (; input < first + origin->inputs; input++)
+            if (!look_up(&steps, input))
+                add_question(g, origin, input);
+    }
+}
+
+/* Write what a step does besides changing its own component. Return the flags that this adds. */
+static id put_rest(struct graph *g, const id *from, const struct input *input,
+                   const struct step *step, id *words)
+{
+    struct packed *states = &g->states;
+    if (step->buffer != SAME_BUFFER) {
+        id sender = recall(&g->components, from[input->q], step->buffer).value;
+        put(words, field_of(states, input->q), code_of(states, input->q, sender));
+    }
+    size_t n = g->processes;
+    id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
+    if (facts == from[n])
+        return 0;
+    put(words, field_of(states, n), code_of(states, n, facts));
+    return step->cause & CONTINUES_IF_NEW_FACT ? CONTINUES : 0;
+}
+
+/* List the successors of each state of the batch. Return how many steps change a process. */
+static ALWAYS_INLINE size_t list_successors(struct graph *g, size_t count, size_t width)
+{
+    const struct input *first = (void *)g->inputs.at, *input = first;
+    const id *answers = g->steps.answers.at;
+    size_t total = 0, listed = 0, moves = 0;
+    for (size_t i = 0; i < g->inputs.count / WORDS(struct input); i++)
+        total += answers[first[i].offset];
+    g->successors.count = 0;
+    id *successors = append(&g->successors, total * successor_words(width));
+    const struct field *fields = field_of(&g->states, 0);
+    bool has_memory = g->has_memory;
+    for (size_t i = 0; i < count; i++) {
+        struct origin *origin = origin_at(g, i);
+        const id *words = packed_row(&g->states, origin->state);
+        id flags = 0;
+        for (; input < first + origin->inputs; input++) {
+            const struct step *step = (const void *)(answers + input->offset + 1);
+            for (const struct step *end = step + answers[input->offset]; step < end; step++) {
+                struct successor *next = successor_at(successors, listed++, width);
+                memcpy(next->words, words, width * sizeof(id));
+                put(next->words, fields + input->p, step->component);
+                if (has_memory)
+                    put(next->words, fields + input->q, step->buffer);
+                else if (step->buffer != SAME_BUFFER || step->facts)
+                    flags |= put_rest(g, origin->row, input, step, next->words);
+                flags |= next->cause = step->cause;
+                moves += step->cause & CHANGES_PROCESS;
+            }
+        }
+        origin->successors = listed;
+        origin->flags |= flags;
+    }
+    return moves;
 }
 
 /* --- Breadth first ---------------------------------------------------------------------------- */
@@ -106,22 +212,20 @@ static void enqueue(struct graph *g, id state)
     g->counters.depth = visit_of(g, state)->depth;
 }
 
-/* Return the number of a successor. A step that changes no process stays on the same level. */
-static inline id reach(struct graph *g, id from, uint64_t hash, const id *to, id cause)
+/* Note a step to a state, which may be new. One that changes no process stays on the same level. */
+static inline void reach(struct graph *g, id from, id state, id cause)
 {
-    size_t known = g->states.count;
-    id state = intern_hashed(&g->states, hash, to, g->states.width), moves = cause & CHANGES_PROCESS;
-    if (state == known)
+    id moves = cause & CHANGES_PROCESS;
+    if (state * WORDS(struct visit) == g->visits.count)
         append(&g->visits, WORDS(struct visit));
     else if (moves || g->is_losing || visit_of(g, state)->depth <= g->counters.level)
-        return state;
+        return;
     id depth = state == from ? 0 : visit_of(g, from)->depth + moves;
     *visit_of(g, state) = (struct visit){depth, from, cause >> FLAGS};
     if (moves && !g->is_losing)
         push(&g->later, state);
     else
         enqueue(g, state);
-    return state;
 }
 
 static inline void add_edge(struct graph *g, id after, id cause)
@@ -132,69 +236,47 @@ static inline void add_edge(struct graph *g, id after, id cause)
     }
 }
 
-/* Visit the successors of the next state of the queue, and add a stuttering edge to itself. */
-static void reach_all(struct graph *g, const id *at, const id *end)
+/* Add a stuttering edge to a state whose successors have been visited, and leave it. */
+static inline void finish(struct graph *g, const struct origin *origin)
 {
-    id state = g->queue.at[g->counters.expanded];
-    for (size_t size = successor_words(g); at < end; at += size) {
-        const struct successor *next = (const void *)at;
-        id after = reach(g, state, next->hash, next->row, next->cause);
-        g->counters.fired[g->kinds[next->cause >> FLAGS]] += after != state;
-        add_edge(g, after, next->cause);
-    }
-    add_edge(g, state, 0);
+    add_edge(g, origin->state, 0);
     if (g->after.count >= UINT32_MAX)
         fail();
     if (g->has_edges)
         push(&g->first, g->after.count);
+    if (!(origin->flags & CONTINUES))
+        push(&g->ends, origin->state);
     g->counters.expanded++;
     g->counters.queued--;
 }
 
-/* Fetch the steps of threads into the cache: with many memories, nearly every lookup would miss. */
-static void prefetch_steps(const struct graph *g, const id *states, size_t count)
+/* Visit the successors in their order, so that the search is the same with batches of any size. */
+static ALWAYS_INLINE void visit_successors(struct graph *g, size_t count, size_t width)
 {
-    size_t n = g->processes;
-    const struct slot *slots[AT_ONCE * n], **next = slots;
-    for (size_t i = 0; i < count; i++)
-        __builtin_prefetch(leaves_of(g, states[i]));
-    for (size_t i = 0; i < count; i++) {
-        const id *from = leaves_of(g, states[i]);
-        for (size_t p = 0; p < n - 1; p++)
-            __builtin_prefetch(*next++ = first_slot(&g->steps, from[p] * n + p, from[n - 1]));
+    struct rows *rows = &g->states.rows;
+    const id *successors = g->successors.at;
+    size_t listed = origin_at(g, count - 1)->successors;
+    for (size_t i = 0; i < listed; i++) {
+        struct successor *next = successor_at(successors, i, width);
+        prefetch_slot(rows, next->hash = hash_of(next->words, width));
     }
-    for (const struct slot **slot = slots; slot < next; slot++)
-        __builtin_prefetch(g->steps.answers.at + (*slot)->offset);
-}
-
-/* Expand the next `count` states of the queue. */
-static void expand_together(struct graph *g, size_t count)
-{
-    size_t starts[AT_ONCE + 1] = {0}, size = successor_words(g);
-    g->batch.count = 0;
-    append(&g->batch, 0);
-    if (g->has_memory && g->steps.answers.count)
-        prefetch_steps(g, g->queue.at + g->counters.expanded, count);
-    for (size_t i = 0, position = g->counters.expanded; i < count; i++, position++) {
-        if (position >= g->outside.count || !g->outside.at[position])
-            emit_successors(g, g->queue.at[position]);
-        starts[i + 1] = g->batch.count;
+    for (size_t i = 0; i < listed; i++) {
+        struct successor *next = successor_at(successors, i, width);
+        __builtin_prefetch(rows->words.at + (next->guess = guess(rows, next->hash)) * width);
     }
-    id *batch = g->batch.at, *end = batch + g->batch.count;
-    for (id *at = batch; at < end; at += size) {
-        struct successor *next = (void *)at;
-        prefetch_slot(&g->states, next->hash = hash_of(next->row, g->states.width));
+    for (size_t i = 0, done = 0; i < count; i++) {
+        const struct origin *origin = origin_at(g, i);
+        for (id state = origin->state; done < origin->successors; done++) {
+            const struct successor *next = successor_at(successors, done, width);
+            id after = next->guess; /* most successors are known, and need no more than this */
+            if (!are_equal(rows->words.at + after * width, next->words, width))
+                after = intern_hashed(rows, next->hash, next->words, width);
+            reach(g, state, after, next->cause);
+            g->counters.fired[g->kinds[next->cause >> FLAGS]] += after != state;
+            add_edge(g, after, next->cause);
+        }
+        finish(g, origin);
     }
-    for (const id *at = batch; at < end; at += size) {
-        const struct successor *next = (const void *)at;
-        id known = probe(&g->states, next->hash, NULL, 0);
-        known -= known > 0;
-        __builtin_prefetch(leaves_of(g, known));
-        if (!(next->cause & CHANGES_PROCESS))
-            __builtin_prefetch(visit_of(g, known));
-    }
-    for (size_t i = 0; i < count; i++)
-        reach_all(g, batch + starts[i], batch + starts[i + 1]);
 }
 
 /* Queue the states of the next level, except those that were reached on this one after all. */
@@ -207,14 +289,45 @@ static void next_level(struct graph *g)
     g->later.count = 0;
 }
 
+/* Expand the batch, unless a code has outgrown its field. Then nothing has been counted or stored,
+   so it can be tried again. `width` is the number of words of a packed state. */
+static ALWAYS_INLINE bool expand_in(struct graph *g, size_t width)
+{
+    size_t count = g->origins.count / origin_words(g), moves = list_successors(g, count, width);
+    if (g->states.is_outgrown)
+        return false;
+    g->counters.moves += moves;
+    visit_successors(g, count, width);
+    return true;
+}
+
+/* Expand the batch, whose steps are known. The usual width is a constant for the compiler. */
+static void expand_batch(struct graph *g)
+{
+    const struct input *inputs = (void *)g->inputs.at;
+    size_t transitions = 0;
+    for (size_t i = 0; i < g->inputs.count / WORDS(struct input); i++) {
+        __builtin_prefetch(g->steps.answers.at + inputs[i].offset + 2); /* its first step */
+        transitions += inputs[i].transitions;
+    }
+    g->counters.transitions += transitions;
+
+    const size_t *width = &g->states.rows.width;
+    while (!(*width == FEWEST_WORDS ? expand_in(g, FEWEST_WORDS) : expand_in(g, *width)))
+        repack(&g->states);
+    if (!g->counters.queued)
+        next_level(g);
+}
+
 /* Redirect the last edge of one more state to the state after every possible loss. */
 static void lose_all(struct graph *g)
 {
-    id state = g->queue.at[g->lost], lossless[g->processes + 1];
+    id state = g->queue.at[g->lost], row[g->states.width];
+    unpack(&g->states, state, row);
     for (size_t p = 0; p < g->processes; p++)
-        lossless[p] = part_of(g, leaves_of(g, state)[p], WITHOUT);
-    lossless[g->processes] = leaves_of(g, state)[g->processes];
-    id after = reach(g, state, hash_of(lossless, g->states.width), lossless, 0);
+        row[p] = part_of(g, row[p], WITHOUT);
+    id after = intern_unpacked(&g->states, row);
+    reach(g, state, after, 0);
     g->after.at[g->first.at[++g->lost] - 1] = after;
 }
 
@@ -222,22 +335,78 @@ static void lose_all(struct graph *g)
 API int add_initial_components(struct graph *g, const id *components)
 {
     CATCH_FAILURE();
-    reach(g, g->states.count, hash_of(components, g->states.width), components, 0);
+    id state = intern_unpacked(&g->states, components);
+    reach(g, state, state, 0);
     return 0;
 }
 
-/* Expand the states in the queue up to the position `end`. */
-API int expand_states(struct graph *g, size_t end)
+/* Store the answer to a question, with codes in the place of numbers. Return the next answer. */
+static const id *add_answer(struct graph *g, size_t i, const id *answer)
+{
+    const struct question *question = (struct question *)g->questions.at + i;
+    const id *key = g->asked.words.at + i * g->asked.width;
+    size_t listed = answer[1], size = 1 + listed * WORDS(struct step);
+    id offset = remember(&g->steps, key[0], key[1], answer[0], answer + 1, size).offset;
+    struct step *step = (struct step *)(g->steps.answers.at + offset + 1);
+    for (struct step *end = step + listed; step < end; step++) {
+        step->component = code_of(&g->states, question->p, step->component);
+        if (g->has_memory)
+            step->buffer = code_of(&g->states, g->processes - 1, step->buffer);
+    }
+    return answer + 1 + size;
+}
+
+/* Store the answers to all `questions`, which follow each other, and complete the inputs. */
+static void add_answers(struct graph *g, const id *answers)
+{
+    for (size_t i = 0; i < g->asked.count; i++)
+        answers = add_answer(g, i, answers);
+    struct input *inputs = (void *)g->inputs.at;
+    for (size_t i = 0; i < g->inputs.count / WORDS(struct input); i++)
+        if (!inputs[i].offset)
+            look_up(&g->steps, inputs + i);
+}
+
+/* Expand the states in the queue up to the position `end`, and return 0. Or stop at a batch that
+   has `questions`, and return the number of their words: the next call brings the `answers`. */
+API int expand_states(struct graph *g, size_t end, const void *answers)
 {
     CATCH_FAILURE();
+    if (answers) {
+        add_answers(g, answers);
+        expand_batch(g);
+    }
+    clear_rows(&g->asked);
+    g->questions.count = 0;
     for (;;) {
         while (g->is_losing && g->lost < g->counters.expanded)
             lose_all(g);
         size_t count = (end < g->queue.count ? end : g->queue.count) - g->counters.expanded;
         if (!count)
             return 0;
-        expand_together(g, count < AT_ONCE ? count : AT_ONCE);
-        if (!g->counters.queued)
-            next_level(g);
+        count = count < AT_ONCE ? count : AT_ONCE;
+        list_inputs(g, count);
+        look_up_steps(g, count);
+        if (g->questions.count)
+            return g->questions.count;
+        expand_batch(g);
+    }
+}
+
+/* Keep those of some states whose threads no earlier one had, whatever its memory. Count them. */
+API int with_new_threads(struct graph *g, id *states, size_t count)
+{
+    CATCH_FAILURE();
+    return with_new_prefixes(&g->states, g->processes - 1, states, count);
+}
+
+/* Write some states as rows, with one `part` in the place of each component, and a spare number. */
+API void unpack_states(const struct graph *g, const id *states, size_t count, size_t part, id *rows)
+{
+    for (id *restrict row = rows; count--; row += g->states.width + 1) {
+        unpack(&g->states, *states++, row);
+        for (size_t p = 0; part != ITSELF && p < g->processes; p++)
+            row[p] = part_of(g, row[p], part);
+        row[g->states.width] = 0;
     }
 }

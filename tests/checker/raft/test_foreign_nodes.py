@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import pickle
 import runpy
 import time
@@ -30,12 +29,6 @@ EXAMPLE = "examples.my_raft:MyNode"
 STYLES = "Ornate", "Extended", "SharesItsLog"
 IN_INIT = "        self.commit = 0\n"
 IN_HEARTBEAT = "        for peer in self.next_index:\n"
-
-
-@pytest.fixture(autouse=True)
-def _keep_logging():
-    yield
-    logging.disable(logging.NOTSET)
 
 
 def run_machine(node, examples=300, **options):
