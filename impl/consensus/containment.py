@@ -17,6 +17,11 @@ def contain(work: Callable[..., object], *arguments: object) -> bool:
     try:
         work(*arguments)
     except Exception:
-        log.exception("an error in serving a client")
+        log_contained()
         return False
     return True
+
+
+def log_contained() -> None:
+    """Log the exception that is being handled."""
+    log.exception("an error in serving a client")

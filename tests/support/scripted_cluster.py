@@ -19,7 +19,7 @@ from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.session import Session
 from impl.store.server.limits import ServerLimits
 from impl.testing import Operator, ServerNode, agree, check_replicas, simulate
-from impl.testing.checks.properties import Monitor
+from impl.testing.monitors.properties import Monitor
 from impl.testing.simulator import network
 from tests.support.linearizability import NEVER, Operation, broken_keys
 from tests.support.pipelining_client import Pipeline

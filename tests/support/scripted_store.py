@@ -5,13 +5,22 @@ A ``variant`` is the seed of a fault's details.
 
 from __future__ import annotations
 
+from contextlib import closing
 from random import Random
 
 from impl.testing.example.system_under_test import NodeSelector
-from impl.testing.procedures import backups, members, mistakes, wrong_commands
-from impl.testing.scenarios import availability, corruption, endings, impostors
+from impl.testing.scenarios import (
+    availability,
+    backups,
+    corruption,
+    impostors,
+    members,
+    mistakes,
+    wrong_commands,
+)
 from impl.testing.stateful import StoreMachine
 from tests.support import accidents
+from tests.support.fault_reports import check_reported
 
 
 class ScriptedStore(StoreMachine):
@@ -24,7 +33,7 @@ class ScriptedStore(StoreMachine):
 
     def replace_disk(self, node: NodeSelector, downtime: float, wait: float) -> None:
         """Restart a node with an empty disk as soon as ``/readyz`` of all voters answers 200."""
-        self.system.operate(members.replace_disk(self.system, node, downtime), wait)
+        self.system.operate(accidents.replace_disk(self.system, node, downtime), wait)
 
     def restart_removed_nodes(self, empty: bool, wait: float) -> None:
         """Let the removed nodes start again with their old settings, with or without data."""
@@ -57,7 +66,10 @@ class ScriptedStore(StoreMachine):
         system = self.system
         system.run(system.settle())
         if availability.can_check(system) and not system.operator.joining:
-            system.run(endings.report_fault(system, fault, node))
+            system.note(f"lasting fault: {fault} of {system.node(node)}")
+            system.injector.record(fault, system.node(node))
+            system.may_report_data_loss = True
+            system.run(check_reported(system.operator, fault, system.node(node)))
 
     def lose_file(self, node: NodeSelector, seed: int) -> None:
         """Corrupt a file that a running node can write again, and check that it does."""
@@ -68,23 +80,23 @@ class ScriptedStore(StoreMachine):
     def restore_backup(self, node: NodeSelector, loses_disk: bool = False) -> None:
         """Restore a new cluster from a fresh backup. The example continues with that cluster."""
         system = self.system
-        system.run_alone(backups.restore_idle_cluster(system, system.node(node), loses_disk))
+        self._run_alone(backups.restore_idle_cluster(system, system.node(node), loses_disk))
 
     def start_stale_copy(self, node: NodeSelector, was_alone: bool, isolated: bool) -> None:
         """Start a node on an earlier copy, perhaps cut off at first. Only it may be fenced."""
-        self.system.run_alone(mistakes.start_stale_copy(self.system, node, was_alone, isolated))
+        self._run_alone(mistakes.start_stale_copy(self.system, node, was_alone, isolated))
 
     def start_duplicate(self, node: NodeSelector, copy: bool) -> None:
         """Run a second machine with a member's number. The members must ignore it."""
-        self.system.run_alone(accidents.start_duplicate(self.system, node, copy))
+        self._run_alone(accidents.start_duplicate(self.system, node, copy))
 
     def start_stranger(self, node: NodeSelector) -> None:
         """Run an empty node of another cluster at a member's address. It must not join."""
-        self.system.run_alone(impostors.run_impostor(self.system, node, "stranger"))
+        self._run_alone(impostors.run_impostor(self.system, node, "stranger"))
 
     def add_stuck_node(self, node: NodeSelector) -> None:
         """Add a node that cannot catch up. It must block neither a repair nor its own removal."""
-        self.system.run_alone(accidents.add_stuck_node(self.system, node))
+        self._run_alone(accidents.add_stuck_node(self.system, node))
 
     def wrong_commands(self, node: NodeSelector) -> None:
         """Send administrative commands that must be refused, and dry runs."""
@@ -93,4 +105,11 @@ class ScriptedStore(StoreMachine):
 
     def repair_members(self, accident: str, node: NodeSelector, seed: int) -> None:
         """Recover from a new address, from restored volumes, or from a new node that fails."""
-        self.system.run_alone(accidents.run(self.system, accident, node, Random(seed)))
+        self._run_alone(accidents.run(self.system, accident, node, Random(seed)))
+
+    def _run_alone(self, procedure) -> None:
+        """Heal, and run a procedure to its end with no fault beside it."""
+        with closing(procedure):
+            self.system.run(self.system.settle())
+            self.system.injector.disturbances.add("procedure")
+            self.system.run(procedure)

@@ -31,20 +31,16 @@ class _Thread(Executor):
     """
 
     def __init__(self, name: str) -> None:
-        self._unused: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._jobs: SimpleQueue[tuple[Callable[..., object], tuple[object, ...]] | None]
         self._jobs = SimpleQueue()
         self._name = name
         self._thread: threading.Thread | None = None
 
-    def submit(  # type: ignore[override]
-        self, work: Callable[..., object], /, *args: object
-    ) -> asyncio.Future[None]:
+    def submit(self, work: Callable[..., object], /, *args: object) -> None:  # type: ignore[override]
         if self._thread is not None or self._start():
             self._jobs.put((work, args))
         else:  # no job is queued, so the order is kept
             work(*args)
-        return self._unused
 
     def _start(self) -> bool:
         """Start the thread, and return whether the system has allowed that."""
@@ -94,11 +90,13 @@ class DiskThread:
         self,
         storage: SqliteStorage,
         now: Callable[[], float],
+        call_on: Callable[..., object],
         failed: Callable[[str], None],
         took: Callable[[float], None] = lambda seconds: None,
     ) -> None:
         self._storage = storage
         self._now = now
+        self._call_on = call_on
         self._failed = failed
         self._took = took
         self._loop = asyncio.get_running_loop()
@@ -123,7 +121,7 @@ class DiskThread:
         """Have the thread check that the files are intact, unless a check is already queued."""
         if not (self._is_checking or self._is_closed):
             self._is_checking = True
-            self._loop.run_in_executor(self._thread, self._check_files)
+            self._call_on(self._thread, self._check_files)
 
     def _check_files(self) -> None:
         try:
@@ -136,7 +134,7 @@ class DiskThread:
     def write(self, batch: Sequence[Persist], durable: Callable[[], None]) -> None:
         """Write all of the batch or nothing, and call ``durable`` when it would survive a crash."""
         if not self._is_closed:
-            self._loop.run_in_executor(self._thread, self._write, batch, durable, self._now())
+            self._call_on(self._thread, self._write, batch, durable, self._now())
 
     def _write(self, batch: Sequence[Persist], durable: Callable[[], None], began: float) -> None:
         try:

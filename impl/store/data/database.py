@@ -223,6 +223,8 @@ class Database:
             self._data_bytes += len(key) + len(value)
         else:
             self._data_bytes += len(value) - len(old.value)
+            if old.expires_at == expires_at:
+                return "OK"  # as after each INCR of a rate limiter
             if old.expires_at:
                 self._unindex(key, old)
         if expires_at:

@@ -21,6 +21,7 @@ from impl.store.data.operations import FIRST, OPERATIONS
 from impl.store.data.preconditions import conditional, first_version
 from impl.store.redis.commands.data import Operation, unchanged
 from impl.store.redis.replies import NO_ARRAY, OK, encode
+from impl.store.redis.scripts.messages import Job
 from impl.store.redis.watching.change_stream import Xread, found
 
 pack = msgspec.msgpack.Encoder().encode
@@ -29,6 +30,7 @@ REVISION = pack(("revision",))
 CHEAP = {name for name, declaration in OPERATIONS.items() if declaration.is_cheap}
 
 
+@final
 class Local(msgspec.Struct, frozen=True):
     """A command that the connection answers by itself."""
 
@@ -44,6 +46,7 @@ class Local(msgspec.Struct, frozen=True):
         return self.reply if isinstance(self.reply, bytes) else self.reply()
 
 
+@final
 class Admin(msgspec.Struct, frozen=True):
     """A ``RAFT ...`` command. The node's reply is sent unchanged."""
 
@@ -78,6 +81,8 @@ class Script(_Request):
     """Whether running it fills ``cached_keys``."""
     revisions: tuple[int, int] = (0, 0)
     """The store's revision before and after it, once it has run at this node."""
+    job: Job | None = None
+    """Its arguments, once they are parsed."""
 
     @property
     def is_management(self) -> bool:

@@ -30,7 +30,9 @@ WORD_COST = 40
 _HARD_MAX_WORDS, _HARD_MAX_WORD_BYTES = (1 << 31) - 1, 512 << 20
 """Exceeding these limits closes the connection, as in Redis."""
 _is_plain_start = re.compile(rb"\*[1-9]\d{0,3}\r\n").match
-_has_large_header = re.compile(rb"[*~%>|]\d{5,20}+\r").search
+_SHAPES = bytes.maketrans(b"~%>|123456789", b"****000000000")
+"""Makes all headers of collections look alike. A search for a literal is several times faster."""
+_has_large_header = re.compile(rb"\*000000{0,15}+\r").search
 """A header need not follow a line end, since hiredis skips any two bytes after a string."""
 _HEADER_BYTES = 20
 _STAR, _DOLLAR = b"*$"
@@ -77,7 +79,7 @@ class Parser:
         """
         if self._is_exact:
             return self._continue_exactly(data)
-        if not _is_plain_start(data) or _has_large_header(data):
+        if not _is_plain_start(data) or _has_large_header(data.translate(_SHAPES)):
             return self._feed_exactly(data)
         commands: list[list[bytes]] = []
         if self._parse(data, commands):

@@ -78,6 +78,8 @@ local function unescaped(text, at)
   return utf8(0x10000 + (code - 0xD800) * 1024 + low - 0xDC00), at + 12
 end
 
+local has_settings -- whether a script has called a function of ``SETTINGS``
+
 local function new_cjson()
   local cjson = {_NAME = 'cjson', _VERSION = '2.1.0', null = null, new = new_cjson}
   local settings = {}
@@ -87,6 +89,7 @@ local function new_cjson()
     for place, argument in ipairs(arguments) do values[place] = argument[1] end
     settings[name] = values
     cjson[name] = function(...)
+      has_settings = true
       if select('#', ...) > #arguments then
         bad(#arguments + 1, name, 'found too many arguments')
       end
@@ -614,4 +617,9 @@ for name, operate in pairs(bits) do
   end
 end
 
-return {cjson = new_cjson(), cmsgpack = cmsgpack, struct = struct, bit = bit}
+local libraries = {cjson = new_cjson(), cmsgpack = cmsgpack, struct = struct, bit = bit}
+
+-- The function undoes all that a script can change in the libraries.
+return libraries, function()
+  if has_settings then libraries.cjson, has_settings = new_cjson(), false end
+end

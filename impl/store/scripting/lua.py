@@ -1,4 +1,4 @@
-"""Interprets a Lua script, and passes its commands on to the node.
+"""Interprets Lua scripts, and passes their commands on to the node.
 
 ``impl.store.redis.scripts.runner`` runs this as a separate process, because nothing else can stop a
 function such as ``string.find``, or survive its crash.
@@ -12,12 +12,13 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count, takewhile
 from pathlib import Path
 from random import getrandbits
+from time import monotonic
 from typing import Any
 
 import msgspec
@@ -28,6 +29,7 @@ from impl.store.data.database import MAX_RESULT_BYTES, TOO_MUCH
 from impl.store.data.dry_run import LimitExceeded
 from impl.store.redis.replies import Rendered, encode
 from impl.store.redis.scripts.messages import (
+    AGAIN,
     MAX_LUA_S,
     Answer,
     Job,
@@ -42,6 +44,15 @@ from impl.store.scripting.prediction import Prediction
 
 MAX_BYTES = 64 << 20
 """How much memory a script's own data may take."""
+MAX_SHARED_BYTES = MAX_BYTES // 4
+"""A script that takes more in a used interpreter is run again in a new one.
+
+When garbage is collected depends on earlier scripts, but at the latest when the memory has doubled.
+So a script that stays below this in one run stays below ``MAX_BYTES`` in all. Every other script
+gets its verdict from a new interpreter.
+"""
+MAX_IDLE_BYTES = 512 << 10
+"""An interpreter is replaced if it takes more after a script: the sandbox, and garbage."""
 MAX_PROCESS_BYTES = 1 << 30
 """The limit on the whole worker."""
 MIN_VALUE_BYTES = 8
@@ -50,41 +61,78 @@ MAX_NOTES, MAX_NOTE_BYTES = 100, 1024
 """The limits on the number and length of the lines that a script writes to the node's log."""
 MAX_DEPTH = 100
 """The deepest nesting of tables in a reply."""
+AHEAD_S = 0.004
+"""For how long further scripts begin without the node, which may have no time left for them."""
 NO_MEMORY = Failure("ERR", "not enough memory")
 LONG_COMMAND = Failure("ERR", f"the command is too large: at most {MAX_RESULT_BYTES} bytes")
 
 _decode_start = msgspec.msgpack.Decoder(Start).decode
 _decode_answer = msgspec.msgpack.Decoder(Answer).decode
-_FILES = {
-    name: compiled(Path(__file__).with_name(name).read_bytes(), b"=redis")
-    for name in ("libraries.lua", "sandbox.lua")
-}
+_SANDBOX, _LIBRARIES = (
+    compiled(Path(__file__).with_name(name).read_bytes(), b"=redis")
+    for name in ("sandbox.lua", "libraries.lua")
+)
 
 
-def run(start: Start, ask: Callable[[Progress], Answer]) -> Progress:
-    """Run a script without a time limit, and return the last message for the node."""
-    prediction = Prediction(start, ask)
-    script = _Script(prediction.call)
-    outcome = script.run(start[0])
-    return Progress(prediction.unsent, None, outcome, script.notes)
+class Interpreter:
+    """Runs scripts one after another. ``sandbox.lua`` keeps them apart."""
 
+    def __init__(self, now: Callable[[], float] = monotonic) -> None:
+        self._now = now
+        self.prediction = Prediction()
+        self._open()
 
-class _Script:
-    """One run of a script, in an interpreter of its own."""
-
-    def __init__(self, call: Callable[[list[bytes]], Result]) -> None:
-        self._call = call
-        self._limit: Failure | None = None
-        self.notes: list[tuple[int, bytes]] = []
-        self._lua = LuaRuntime(
+    def _open(self) -> None:
+        self._lua = lua = LuaRuntime(
             encoding=None,
             register_eval=False,
             register_builtins=False,
             attribute_filter=_refuse,
-            max_memory=MAX_BYTES,
+            max_memory=MAX_BYTES + MAX_IDLE_BYTES,
         )
+        node = {
+            b"call": self._command,
+            b"note": self._note,
+            b"digest": digest,
+            b"bytes_of": bytes_of,
+            b"number_from": number_from,
+            b"bits": lua.table_from(BITS),
+        }
+        self._run, self._bare = lua.execute(_SANDBOX, lua.table_from(node), _LIBRARIES)
+        self._is_new = True
 
-    def run(self, job: Job) -> bytes | Failure:
+    def run(self, start: Start, ask: Callable[[Progress], Answer]) -> Iterator[Progress]:
+        """Run scripts without a time limit, and yield the last message of each for the node.
+
+        Stop after one that leaves the store in a state which only the node knows.
+        """
+        jobs, ends_at = start[0], self._now() + AHEAD_S
+        self.prediction.start(start, ask)
+        for job in jobs:
+            last = self._run_one(job)
+            is_known = not (isinstance(last.outcome, Failure) or self.prediction.has_asked)
+            last.runs_ahead = is_known and job is not jobs[-1] and self._now() <= ends_at
+            yield last
+            if not last.runs_ahead:
+                return
+
+    def _run_one(self, job: Job) -> Progress:
+        self.prediction.begin(job)
+        self._limit: Failure | None = None
+        self._notes: list[tuple[int, bytes]] = []
+        self._is_last = False
+        outcome = self._outcome(job)
+        if outcome == NO_MEMORY and not self._is_new:
+            outcome, self._notes = AGAIN, []
+        is_large = self._lua.get_memory_used() > MAX_IDLE_BYTES
+        if self._is_last or is_large or isinstance(outcome, Failure):
+            self._open()
+        elif self._is_new:
+            self._lua.set_max_memory(MAX_SHARED_BYTES)
+            self._is_new = False
+        return Progress(self.prediction.unsent, None, outcome, self._notes)
+
+    def _outcome(self, job: Job) -> bytes | Failure:
         """Return the limit that the script meets, or its reply, which for RESP3 is rendered."""
         try:
             reply = self._reply(job)
@@ -95,26 +143,14 @@ class _Script:
         except (LuaError, MemoryError) as error:  # the sandbox catches all ordinary errors
             text = str(error).partition("\n")[0]
             return self._limit or (_error(text) if text else NO_MEMORY)
-        finally:
-            del self._lua  # it refers to this object, so it would await a garbage collection
         return encode_result(encode(reply, 3) if job.protocol == 3 else reply)
 
     def _reply(self, job: Job) -> Any:
-        node = {
-            b"call": self._command,
-            b"note": self._note,
-            b"seed": getrandbits(31),
-            b"digest": digest,
-            b"bytes_of": bytes_of,
-            b"number_from": number_from,
-            b"bits": lambda: self._lua.table_from(BITS),
-            b"libraries": lambda: _FILES["libraries.lua"],
-        }
         # The leading space prevents Lua from loading the source as precompiled bytecode.
         script = compiled(b" " + job.source, b"@user_script")
-        tables = map(self._lua.table_from, (job.keys, job.arguments, node))
-        value, protocol, bare = self._lua.execute(_FILES["sandbox.lua"], script, job.name, *tables)
-        return _Reply(protocol, job.protocol, bare, _Allowance(TOO_MUCH).take).of(value)
+        tables = map(self._lua.table_from, (job.keys, job.arguments))
+        value, protocol, self._is_last = self._run(script, job.name, *tables, getrandbits(31))
+        return _Reply(protocol, job.protocol, self._bare, _Allowance(TOO_MUCH).take).of(value)
 
     def _command(self, words: Any, size: int, protocol: int) -> object:
         """Return the result of ``redis.pcall``, or ``True`` to end the script at a limit."""
@@ -133,11 +169,12 @@ class _Script:
             return _error("Please specify at least one argument for this redis lib call")
         if not {type(word) for word in given} <= {bytes, int, float}:
             return _error("Lua redis lib command arguments must be strings or integers")
-        return self._call([word if isinstance(word, bytes) else text_of(word) for word in given])
+        args = [word if isinstance(word, bytes) else text_of(word) for word in given]
+        return self.prediction.call(args)
 
     def _note(self, level: float, text: bytes) -> None:
-        if len(self.notes) < MAX_NOTES:
-            self.notes.append((int(level), text[:MAX_NOTE_BYTES]))
+        if len(self._notes) < MAX_NOTES:
+            self._notes.append((int(level), text[:MAX_NOTE_BYTES]))
 
 
 @dataclass(slots=True)
@@ -257,20 +294,31 @@ def main() -> None:
         resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
     source, sink = sys.stdin.buffer, sys.stdout.buffer
 
-    def exchange(frame: bytes) -> bytes:
-        with suppress(ConnectionError):
-            sink.write(frame)
+    def send(progress: Progress) -> None:
+        try:
+            sink.write(framed(progress))
             sink.flush()
-            if answer := source.read(int.from_bytes(source.read(4))):
-                return answer
+        except ConnectionError:
+            os._exit(0)
+
+    def receive() -> bytes:
+        with suppress(ConnectionError):
+            if message := source.read(int.from_bytes(source.read(4))):
+                return message
         os._exit(0)  # the node has ended
 
-    last = bytes(4)  # an empty message says that the worker is ready
+    def ask(progress: Progress) -> Answer:
+        send(progress)
+        return _decode_answer(receive())
+
+    interpreter = Interpreter()
+    send(Progress([], outcome=b""))  # it is ready, as after a script
     while True:
-        start = _decode_start(exchange(last))
+        start = _decode_start(receive())
         signal.setitimer(signal.ITIMER_PROF, MAX_LUA_S)  # also if the node is killed meanwhile
-        last = framed(run(start, lambda progress: _decode_answer(exchange(framed(progress)))))
-        signal.setitimer(signal.ITIMER_PROF, 0)
+        for last in interpreter.run(start, ask):
+            send(last)
+            signal.setitimer(signal.ITIMER_PROF, MAX_LUA_S)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 """Predicts the results of commands on keys that the node has sent, which saves their round trips.
 
-The node still executes every command, only later. It alone checks limits and records changes. A
+The node still executes every write, only later. It alone checks limits and records changes. A
 script that has met a limit changes nothing, so it does not matter how far it has gone meanwhile.
+Nor does a later script that has seen its changes: the node ignores that run, and asks for another.
 """
 
 from __future__ import annotations
@@ -9,35 +10,41 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from impl.machine import Result, decode_result
+from impl.machine import Failure, Result, decode_result
 from impl.store.data.database import KEY_BYTES, MAX_RESULT_BYTES
 from impl.store.data.dry_run import LimitExceeded
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import COMMANDS, Refused
-from impl.store.redis.scripts.messages import Answer, Progress, Records, Start
+from impl.store.redis.scripts.messages import Answer, Job, Progress, Records, Start
 
 CALL_BYTES = 500
 """What a predicted command counts towards the unsent bytes, besides its arguments."""
 
-_store = KeyValueStore(StoreLimits(history_bytes=1 << 40, shards=1))
-"""Its database 0 has the known keys of the database that the running script has selected."""
-
 
 class Prediction:
-    """The commands of one script."""
+    """The commands of a worker's scripts."""
 
-    def __init__(self, start: Start, ask: Callable[[Progress], Answer]) -> None:
-        self._job, times, revision, records, self._max_unsent_bytes = start
-        self._ask = ask
-        self.unsent: list[list[bytes]] = []
-        self._keys: set[bytes] = set()
-        self._unsent_bytes = self._key_bytes = 0
-        timeline, self._database = _store.timeline, _store.database(0)
-        timeline.time_ms, timeline.skew_ms, timeline.clock_ms = times
-        timeline.revision, timeline.number = revision, 0  # all its changes get the next revision
-        self._database.drop()
+    def __init__(self) -> None:
+        self._store = KeyValueStore(StoreLimits(history_bytes=1 << 40, shards=1))
+        self._database = self._store.database(0)
+        """The known keys of the database that the running script has selected."""
+
+    def start(self, start: Start, ask: Callable[[Progress], Answer]) -> None:
+        """Replace all that is known by the state that the node has sent."""
+        timeline = self._store.timeline
+        _, moment, records, self._max_unsent_bytes = start
+        timeline.time_ms, timeline.skew_ms, timeline.clock_ms, timeline.revision = moment
+        self._ask, self.has_asked = ask, False
+        self._learn(None)
         self._learn(records)
+
+    def begin(self, job: Job) -> None:
+        """Go on to the next script."""
+        self._job = job
+        self.unsent: list[list[bytes]] = []
+        self._unsent_bytes = 0
+        self._store.timeline.number = 0  # all its changes get the next revision
 
     def call(self, args: list[bytes]) -> Result:
         """Return the result of a command. Raise ``LimitExceeded``."""
@@ -52,8 +59,10 @@ class Prediction:
         is_known = self._keys.issuperset(keys) if keys else command.name == "time"
         if is_known and (self._job.may_write or not command.writes):
             with suppress(Refused):
-                result = _store.execute(0, command.operation(args))
-                _store.timeline.forget((0, 0))  # before it encodes a long value
+                result = self._store.execute(0, command.operation(args))
+                if isinstance(result, Failure) and not command.writes:
+                    return self._send(args)  # it may be a limit
+                self._store.timeline.forget((0, 0))  # before it encodes a long value
                 self.unsent.append(args)
                 self._unsent_bytes += sum(map(len, args)) + CALL_BYTES
                 return result
@@ -61,7 +70,7 @@ class Prediction:
 
     def _send(self, call: list[bytes] | None) -> Result:
         answer = self._ask(Progress(self.unsent, call))
-        self.unsent, self._unsent_bytes = [], 0
+        self.unsent, self._unsent_bytes, self.has_asked = [], 0, True
         if answer.limit is not None:
             raise LimitExceeded(answer.limit)
         self._learn(answer.records)
@@ -70,7 +79,7 @@ class Prediction:
     def _learn(self, records: Records) -> None:
         if records is None:
             self._database.drop()
-            self._keys, self._key_bytes = set(), 0
+            self._keys, self._key_bytes = set[bytes](), 0
         for key, record in (records or {}).items():
             self._database.load(key, record)
             self._keys.add(key)

@@ -1,8 +1,12 @@
--- A script's environment, as in Redis 7.2. ``impl/store/scripting/lua.py`` runs this for each script.
+-- A script's environment, as in Redis 7.2. ``impl/store/scripting/lua.py`` loads this once, and
+-- calls ``run`` for each script.
 --
 -- Scripts read the globals and the libraries, but cannot change them. Lua 5.1 cannot lock a table,
 -- so a script gets an empty proxy table in place of the real one.
-local code, name, keys, arguments, node = ...
+--
+-- Scripts share functions, but no tables: each table that a script can reach is made for it alone,
+-- by ``begin`` or later. So no function here may return a table that is behind a proxy.
+local node, libraries = ...
 local error, getinfo, loadstring, resume = error, debug.getinfo, loadstring, coroutine.resume
 local HERE = getinfo(1, 'S').source
 local READ_ONLY = 'Attempt to modify a readonly table'
@@ -27,11 +31,17 @@ local function fail(text, ...)
   error(line .. text:format(...), 0)
 end
 
+-- Return an error's message without the sandbox's line number.
+local function text_of(problem)
+  return (tostring(problem):gsub('^redis:%d+: ', ''))
+end
+
 -- --- The globals --------------------------------------------------------------------------------
 
 local function refuse_change() fail(READ_ONLY) end
 
-local behind, guard = {}, setmetatable({}, {__newindex = refuse_change})
+local behind -- the real table of each proxy
+local guard -- what a script gets in place of a metatable that is not its own
 
 local function locked(fields)
   local front = {}
@@ -39,11 +49,33 @@ local function locked(fields)
   return setmetatable(front, {__index = fields, __newindex = refuse_change, __metatable = guard})
 end
 
-local globals = {_VERSION = _VERSION, KEYS = keys, ARGV = arguments}
+local globals = {_VERSION = _VERSION}
 for known in ([[
-  assert collectgarbage error gcinfo getmetatable ipairs rawequal select tonumber tostring type
-  unpack
+  assert error getmetatable ipairs rawequal select tonumber tostring type unpack
 ]]):gmatch('%S+') do globals[known] = _G[known] end
+
+local is_last -- whether the script may have changed the interpreter itself, so that none may follow
+
+-- Collect all garbage whenever the memory has doubled. In steps, it would matter how much of it
+-- earlier scripts have left.
+local usual_step = collectgarbage('setstepmul', 0)
+
+-- Give a script that uses the collector Lua's usual one, and hide the garbage of the others.
+local function claim_collector()
+  if is_last then return end
+  is_last = true
+  collectgarbage('setstepmul', usual_step)
+  collectgarbage()
+end
+
+function globals.collectgarbage(...)
+  claim_collector()
+  local is_done, result = pcall(function(...) return (collectgarbage(...)) end, ...)
+  if not is_done then fail('%s', text_of(result)) end -- with the script's line, not this one
+  return result
+end
+
+function globals.gcinfo() claim_collector() return gcinfo() end
 
 -- These functions operate on the real table behind a proxy.
 for known, changes in pairs({
@@ -56,15 +88,11 @@ for known, changes in pairs({
       kind = select('#', ...) == 0 and 'no value' or kind
       fail("bad argument #1 to '%s' (table expected, got %s)", known, kind)
     end
-    if changes and behind[subject] then error(READ_ONLY, 0) end
-    if behind[subject] == globals then local _ = globals.cjson end
-    return call(behind[subject] or subject, select(2, ...))
+    if not behind[subject] then return call(...) end
+    if changes then error(READ_ONLY, 0) end
+    if call == pairs then return globals.next, subject, nil end
+    return call(behind[subject], select(2, ...))
   end
-end
-
--- Return an error's message without the sandbox's line number.
-local function text_of(problem)
-  return (tostring(problem):gsub('^redis:%d+: ', ''))
 end
 
 -- A limit ends the script: every function that catches errors raises ``exceeded`` again.
@@ -93,6 +121,7 @@ local function protected(call, handler)
   end
   return ended(xpcall(call, function(problem)
     if not is_handling then note_limit(problem, getinfo(2, 'f')) end
+    is_last = is_last or is_handling -- after an overflow, the stack would have another limit
     is_handling = true -- a handler's own error is passed to it, until the stack overflows
     if not exceeded then handled = handler(problem) end
     return handled
@@ -153,7 +182,7 @@ end
 
 -- --- redis --------------------------------------------------------------------------------------
 
-local protocol = 2 -- the version of RESP in which the script sees replies
+local protocol -- the version of RESP in which the script sees replies
 local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
@@ -232,33 +261,33 @@ function redis.debug() end
 
 -- --- Running a script ---------------------------------------------------------------------------
 
-globals.redis = locked(redis)
-for title in ('coroutine math string table'):gmatch('%S+') do
-  globals[title] = locked(_G[title])
-end
-getmetatable('').__metatable = guard
-math.randomseed(node.seed)
-setmetatable(globals, {__index = function(_, variable)
-  if ({cjson = 1, cmsgpack = 1, struct = 1, bit = 1})[variable] then -- few scripts need them
-    local make = loadstring(node.libraries())
-    for title, library in pairs(make(fail, node.bytes_of, node.number_from, node.bits())) do
-      globals[title] = locked(library)
-    end
-    return globals[variable]
-  end
+local shared, reset = loadstring(libraries)(fail, node.bytes_of, node.number_from, node.bits)
+shared.redis = redis
+for title in ('coroutine math string table'):gmatch('%S+') do shared[title] = _G[title] end
+shared._G = setmetatable(globals, {__index = function(_, variable)
   fail("Script attempted to access nonexistent global variable '%s'", tostring(variable))
 end})
-globals._G = locked(globals)
+local of_strings, of_python = getmetatable(''), getmetatable(node.call)
 
-local script = setfenv(loadstring(code), globals._G)
+-- Give the next script its own tables, and reset all else that the last one could change.
+local function begin(keys, arguments, seed)
+  behind, guard = {}, setmetatable({}, {__newindex = refuse_change})
+  of_strings.__metatable, of_python.__metatable = guard, guard
+  reset()
+  for title, library in pairs(shared) do globals[title] = locked(library) end
+  globals.KEYS, globals.ARGV, protocol = keys, arguments, 2
+  math.randomseed(seed)
+end
 
-local function result()
-  local is_done, reply = protected(script, function(problem)
-    if type(problem) ~= 'table' then problem = {err = 'ERR ' .. text_of(problem)} end
-    local place = caller(true)
-    if place then problem.source, problem.line = place.source, place.currentline end
-    return problem
-  end)
+local function on_error(problem)
+  if type(problem) ~= 'table' then problem = {err = 'ERR ' .. text_of(problem)} end
+  local place = caller(true)
+  if place then problem.source, problem.line = place.source, place.currentline end
+  return problem
+end
+
+local function result(code, name)
+  local is_done, reply = protected(setfenv(loadstring(code), globals._G), on_error)
   if is_done then return reply end
   if type(reply) ~= 'table' then return {err = 'ERR ' .. tostring(reply)} end
   local text = type(reply.err) == 'string' and reply.err or 'ERR unknown error'
@@ -266,5 +295,11 @@ local function result()
   return {err = ('%s script: %s, on %s:%d.'):format(text, name, reply.source, reply.line)}
 end
 
--- Return the script's result and protocol, and a function that removes a metatable for raw reads.
-return result(), protocol, function(value) return debug.setmetatable(value, nil) end
+-- Return a script's result and protocol, and whether the interpreter must be replaced.
+local function run(code, name, keys, arguments, seed)
+  begin(keys, arguments, seed)
+  return result(code, name), protocol, is_last
+end
+
+-- The second function removes a metatable, for raw reads.
+return run, function(value) return debug.setmetatable(value, nil) end

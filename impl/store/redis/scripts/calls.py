@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import islice, takewhile
 from math import inf
 from typing import Any
 
@@ -21,7 +22,7 @@ from impl.store.redis.commands.command_info import find
 from impl.store.redis.commands.data import COMMANDS, Operation, Refused, within
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.limits import ClientLimits
-from impl.store.redis.scripts.messages import Answer, Job, Records, Start
+from impl.store.redis.scripts.messages import Answer, Job, Moment, Records, Start
 from impl.store.redis.session import Session
 
 MAX_CHANGED_BYTES = 16 << 20
@@ -59,10 +60,10 @@ class Host:
 class Calls(Meter):
     """The commands of one script. After it has met a limit, none is executed."""
 
-    def __init__(self, job: Job, copy: KeyValueStore, host: Host) -> None:
+    def __init__(self, job: Job, copy: KeyValueStore, host: Host, following: Iterable[Job]) -> None:
         quota = min(filter(None, (job.quota, copy.quota)), default=inf)
         super().__init__(job.max_value, quota - copy.used_bytes)
-        self._job, self._copy, self._host = job, copy, host
+        self.job, self._copy, self._host, self._following = job, copy, host, following
         copy.meter, copy.timeline.number = self, 0  # all changes are one revision, as in the log
         self._is_clock_ahead = host.is_clock_ahead()
         self._database = job.database
@@ -76,12 +77,18 @@ class Calls(Meter):
         self._effects = Effects()
         self._failure: Failure | None = None
 
-    def start(self) -> Start:
-        """Return the message that starts the script."""
-        timeline = self._copy.timeline
-        times = timeline.time_ms, timeline.skew_ms, timeline.clock_ms
-        records = self._records(self._job.keys)
-        return self._job, times, timeline.revision, records, self._host.limits.predicted_bytes
+    @property
+    def state(self) -> tuple[KeyValueStore, Moment]:
+        """Equal at two times only if a script would see the same."""
+        line = self._copy.timeline
+        return self._copy, (line.time_ms, line.skew_ms, line.clock_ms, line.revision)
+
+    def start(self, count: int) -> Start:
+        """Return the message that starts the script, and at most so many of those that follow."""
+        following = takewhile(lambda job: job.database == self._database, self._following)
+        jobs = [self.job, *islice(following, count)]
+        records = self._records([key for job in jobs for key in job.keys])
+        return jobs, self.state[1], records, self._host.limits.predicted_bytes
 
     def answer(self, args: list[bytes] | None) -> Answer:
         """Execute the command that the worker awaits, if any, and return the message for it."""
@@ -113,23 +120,23 @@ class Calls(Meter):
         fits = len(outcome) + sum(map(len, self._effects.read_keys)) <= room
         return self._effects if fits else TOO_MUCH
 
-    def execute(self, args: list[bytes]) -> Result:
-        """Execute a command. An ordinary error is its result."""
+    def execute(self, args: list[bytes], *, is_predicted: bool = False) -> Result:
+        """Execute a command. An ordinary error is its result. A predicted read is only counted."""
         try:
-            return self._failure or self._execute(args)
+            return self._failure or self._execute(args, is_predicted)
         except Refused as refused:
             return refused.failure
         except LimitExceeded as exceeded:
             self._failure = exceeded.failure
             return self._failure
 
-    def _execute(self, args: list[bytes]) -> Result:
+    def _execute(self, args: list[bytes], is_predicted: bool) -> Result:
         command = COMMANDS.get(args[0].decode("latin-1").lower())
         if command is None:
             return self._other(args)
         if not command.min_args <= len(args) <= command.max_args:
             return Failure("ERR", "Wrong number of args calling Redis command from script")
-        if command.writes and not self._job.may_write:
+        if command.writes and not self.job.may_write:
             return Failure("ERR", "Write commands are not allowed from read-only scripts.")
         operation = command.operation(args)
         self._keys = command.keys_in(args)
@@ -138,7 +145,7 @@ class Calls(Meter):
             result = self._write(operation, max(map(len, args)))
         else:
             self._effects.read_keys.update(keys_read(operation))
-            result = self._copy.execute(self._database, operation)
+            result = None if is_predicted else self._copy.execute(self._database, operation)
         if isinstance(result, Failure) and (
             result in (TOO_LONG, TOO_MUCH) or command.name == "keys"
         ):

@@ -11,6 +11,8 @@ from impl.store.data.database import Record
 
 MAX_LUA_S = 2.0
 """The CPU time after which a script's worker ends itself."""
+AGAIN = Failure("ERR", "the script needs a new interpreter")
+"""The outcome of a script that must be run again at once. No client sees it."""
 
 type Records = dict[bytes, Record | None] | None
 """The present records of some keys. ``None`` withdraws all that the worker has been sent."""
@@ -35,8 +37,10 @@ class Job(msgspec.Struct, array_like=True):
     """The ``maxmemory`` of the node that received it."""
 
 
-type Start = tuple[Job, tuple[int, int, float], int, Records, int]
-"""To the worker: a script, its store's times and revision, its keys, and ``predicted_bytes``."""
+type Moment = tuple[int, int, float, int]
+"""The ``time_ms``, ``skew_ms``, ``clock_ms`` and ``revision`` of a store."""
+type Start = tuple[list[Job], Moment, Records, int]
+"""To the worker: a script and some that follow, their store and keys, and ``predicted_bytes``."""
 
 
 class Progress(msgspec.Struct, array_like=True):
@@ -50,6 +54,8 @@ class Progress(msgspec.Struct, array_like=True):
     """At its end: the limit that it has met, or its reply as the log has it."""
     notes: list[tuple[int, bytes]] = []
     """At its end: the levels and messages of its calls to ``redis.log``."""
+    runs_ahead: bool = False
+    """At its end: whether the worker begins the next script, without waiting for the node."""
 
 
 class Answer(msgspec.Struct, array_like=True):

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from impl.consensus.clock.local import LoopClock
 from impl.consensus.storage.files import DiskFull, StorageError
 from impl.consensus.storage.writer_threads import DiskThread
 
@@ -39,7 +40,8 @@ def test_disk_thread_retries_a_full_disk_and_reports_other_errors(
             reports.append((text, len(written)))
             ended.set()
 
-        disk = DiskThread(SimpleNamespace(write=write, gone=None), lambda: 0.0, failed=report)
+        clock = LoopClock(asyncio.get_running_loop())
+        disk = DiskThread(SimpleNamespace(write=write, gone=None), clock.now, clock.call_on, report)
         disk.write(["entry"], report)
         await ended.wait()
         assert not disk.is_refusing or outcome != "durable"

@@ -72,7 +72,7 @@ def transfer(between: str, catcher: str = "pcall") -> str:
 @pytest.mark.slow
 @pytest.mark.xdist_group("processes")
 def test_a_script_changes_nothing_at_each_limit_in_the_manual(tmp_path) -> None:
-    manual = (ROOT / "docs/store/scripts.md").read_text("utf-8")
+    manual = (ROOT / "docs/store/store.md").read_text("utf-8")
     table = manual.partition("| A script's limit on |")[2].partition("\n\n")[0]
     assert re.findall(r"^\| (.*?) \|", table, re.MULTILINE) == [*LIMITS]
     nodes = Nodes(tmp_path, 1, **SLOW, max_client_memory="32M", request_timeout="20s")
@@ -139,12 +139,19 @@ def test_values_are_counted_as_they_leave_lua(leaving) -> None:
     assert "16777216 bytes" in str(reply)
 
 
+def test_a_predicted_read_meets_the_limit_on_results() -> None:
+    client = Server().connect()
+    client.call("SET", "large", "x" * 1_000_000)
+    script = "local t = {} for i = 1, 20 do t[i] = KEYS[1] end redis.pcall('MGET', unpack(t))"
+    assert "ask for less" in str(client.call("EVAL", script, "1", "large"))
+
+
 @pytest.mark.slow
 def test_the_event_loop_has_many_rounds_between_slow_commands(monkeypatch) -> None:
     """A heartbeat and its response take several."""
     events = []
 
-    def slow_command(*_) -> int:
+    def slow_command(*_, **__) -> int:
         time.sleep(0.02)
         events.append("command")
         return 0

@@ -43,7 +43,7 @@ def test_after_a_script_that_is_too_slow(run_scenario, monkeypatch, place):
     run = InProcess.run
 
     async def slowly(self, calls):
-        await asyncio.sleep(3 if calls.start()[0].arguments else 0)
+        await asyncio.sleep(3 if calls.job.arguments else 0)
         return await run(self, calls)
 
     async def scenario(operator, *_):
