@@ -4,7 +4,7 @@ Read it alongside the extended Raft paper (Ongaro, Ousterhout: "In Search of an 
 Consensus Algorithm", https://raft.github.io/raft.pdf). **Start with ``raft``, which is Figure 2,
 and ``invariants``, which is Figure 3.** In all files §5.2 is a section of the paper, and D9.6 is
 section 9.6 of Ongaro's dissertation (https://github.com/ongardie/dissertation).
-docs/raft/deviations.md lists the deviations from the paper, with their reasons.
+docs/raft/raft.md lists the deviations from the paper, with their reasons.
 
 The files here are Raft as in §5. Each imports only those above it:
 

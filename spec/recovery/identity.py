@@ -188,21 +188,25 @@ def as_identified(identity: Identity, server: Server, initial: Configuration) ->
 class Contact:
     """How a node and a peer have come to be connected."""
 
-    is_at_listed_address: bool
+    has_given_id: bool | None = None
+    """Whether the peer has the cluster ID in the node's settings; ``None`` if they have none."""
+    is_at_listed_address: bool = False
     """Whether the node has reached the peer at the address in its settings."""
-    is_at_stored_address: bool
+    is_at_stored_address: bool = False
     """Whether it has reached the peer at the address that it has learned from the log."""
-    is_adding: bool
+    is_adding: bool = False
     """Whether an operator has told the peer to add the node."""
 
 
 def is_invitation(
     own: Introduction, peer: Introduction, contact: Contact, *, waits_to_be_added: bool
 ) -> bool:
-    """Return whether a node that was given no cluster ID may take that of a peer (§5.1).
+    """Return whether the settings of a node let it take the cluster ID of a peer (§5.1).
 
     A node ``waits_to_be_added`` if it is to join a cluster, but its settings list no other member.
     """
+    if contact.has_given_id is not None:
+        return contact.has_given_id
     if contact.is_at_listed_address:
         return True
     if own.has_entries:
@@ -378,7 +382,8 @@ def propose_cluster_id(
 ) -> Identity:
     """Let the leader of a cluster without an ID create one, once all members support it (§6).
 
-    The ID is the set of the data directories that take part at this moment.
+    The ID is the set of the data directories that take part at this moment. It travels in the
+    handshake, and not in the log.
     """
     is_stable = server.configuration.new is None and (
         server.configuration_index <= server.commit_index

@@ -32,7 +32,7 @@ def _check_disk(member: Monitored) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
-    error = member.admission.identity_keeper.storage_error
+    error = member.admission.keeper.storage_error
     if error and not member.disk.is_refusing:
         text = f"the disk of {where} rejects writes ({error}): check it"
         is_full = os.strerror(ENOSPC) in text or os.strerror(EFBIG) in text

@@ -31,7 +31,10 @@ class PeerStatus:
     match_index: Index | None = None
     """The last entry that the peer is known to have; only a leader knows this."""
     lag: int | None = None
-    """The number of the leader's entries that the peer lacks; only a leader knows this."""
+    """The number of the leader's entries that the peer lacks.
+
+    Only a leader knows this, and only once the peer has acknowledged an entry in its term.
+    """
     heard_s: float | None = None
     """The seconds since the peer's last message; ``None`` if it is not connected."""
     problems: tuple[str, ...] = ()

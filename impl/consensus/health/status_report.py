@@ -85,6 +85,7 @@ def _peer_status(member: Reported, peer: ServerId, address: Address) -> PeerStat
     match_index = server.role.match_index if isinstance(server.role, Leader) else {}
     known = [i for i in members(server.configuration) if member_of(i) == peer]
     stored = match_index.get(member.admission.server_at(peer) or next(iter(known), peer))
+    stored = stored or None  # a new leader begins with 0, whatever its peers have
     problem = peers.failures().get(peer, "")
     heard = peers.heard.get(peer)
     return PeerStatus(

@@ -1,42 +1,36 @@
 """Peer admission: decides whose messages a node accepts, and under which server ID.
 
 Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
-which has the sender's introduction and evidence. From these the rules of ``spec.recovery.identity``
-and ``spec.recovery.fencing`` derive this node's identity, its fence, and the server behind each
+which has the sender's introduction and evidence. This module gives the offers to
+``spec.recovery.protocol``, and applies its answers: the fence, and the server behind each
 connection.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from itertools import starmap
 
-from impl.consensus.membership.evidence_keeper import EvidenceKeeper
 from impl.consensus.membership.exclusions import DIVERGED, LATE, LOST, RETURNED, why_excluded
 from impl.consensus.membership.identity_files import IdentityStore
-from impl.consensus.membership.identity_keeper import IdentityKeeper
 from impl.consensus.membership.invitation import Invitation
+from impl.consensus.membership.keeper import Keeper
 from impl.consensus.node.node import Node
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Checksum, Offer
 from spec._util.fast_replace import replace
 from spec.membership import peers as peers_of
 from spec.quorum import is_quorum
+from spec.recovery import events, protocol
+from spec.recovery.divergence import START
 from spec.recovery.fencing import (
-    Cause,
     Evidence,
-    Fence,
-    fence_of,
-    has_met_predecessor,
-    have_diverged,
     last_entry,
     may_lead,
 )
 from spec.recovery.identity import (
     Identity,
     Introduction,
-    exchanges_messages,
-    is_foreign,
-    may_campaign,
     member_numbers,
     member_of,
 )
@@ -62,11 +56,14 @@ class Admission:
     ) -> None:
         """Set up peer admission; ``initial`` is the data directory's first configuration."""
         self._node, self._peers, self.invitation = node, peers, invitation
-        self.evidence_keeper = EvidenceKeeper(node, records, peers)
-        self.identity_keeper = IdentityKeeper(
-            node, records, initial, may_bootstrap=invitation.may_bootstrap
+        settings = events.Settings(
+            initial=initial,
+            may_bootstrap=invitation.may_bootstrap,
+            waits_to_be_added=invitation.waits_to_be_added,
+            nonce=peers.run or 0,
         )
-        self.identity_keeper.on_stored = self._on_identity_stored
+        self.keeper = Keeper(node, records, settings)
+        self.keeper.on_stored = self._on_identity_stored
         self.introductions: dict[ServerId, Introduction] = {}
         """The introductions of the connected peers, by member number."""
         self.invited: dict[ServerId, Introduction] = {}
@@ -99,8 +96,8 @@ class Admission:
 
     def start(self) -> None:
         """Fence the node (bar it from Raft) if need be, and start the wait before bootstrapping."""
-        self.evidence_keeper.note_history()
-        self._update_fence()
+        self.keeper.note_history()
+        self._node.set_fence(protocol.fence(self.keeper.state, self._node.server))
         self._update_campaigning()
         wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
         self._node.clock.call_later(wait_s, self._end_wait)
@@ -116,17 +113,30 @@ class Admission:
     @property
     def identity(self) -> Identity:
         """The data directory's identity."""
-        return self.identity_keeper.identity
+        return self.keeper.state.identity
 
     @property
     def introduction(self) -> Introduction:
         """What this node's offers say about its identity and its members."""
-        return self.identity_keeper.introduction
+        return self.keeper.introduction
 
     @property
     def evidence(self) -> Evidence:
         """What this node's offers say about acknowledged data."""
-        return self.evidence_keeper.evidence
+        return self.keeper.state.evidence
+
+    def connected(self) -> tuple[events.Peer, ...]:
+        """Return the connected peers, as the protocol sees them."""
+        return tuple(starmap(self._peer, self._peers.offers().items()))
+
+    def _peer(self, member: ServerId, offer: Offer) -> events.Peer:
+        return events.Peer(
+            introduction=offer.introduction,
+            evidence=offer.evidence,
+            contact=self.invitation.contact_with(member, offer),
+            # An offer omits the end of the log while its sender has a leader.
+            last_entry=offer.last_entry or max(offer.evidence.history, default=START),
+        )
 
     def server_at(self, member: ServerId) -> ServerId | None:
         """Return the Raft server ID of the admitted peer with this member number, if any."""
@@ -138,9 +148,9 @@ class Admission:
 
     def predecessor_witness(self) -> ServerId | None:
         """Return a connected peer that has seen an earlier directory of this member, if any."""
+        settings, own = self.keeper.settings, self.introduction
         for member, offer in sorted(self._peers.offers().items()):
-            has_met = has_met_predecessor(self.identity, offer.evidence)
-            if has_met and not self.is_foreign(member, offer):
+            if protocol.knows_predecessor(settings, own, self._peer(member, offer)):
                 return member
         return None
 
@@ -221,10 +231,8 @@ class Admission:
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether a peer is in another cluster, or in one that this node may not join."""
-        own, theirs = self.introduction, offer.introduction
-        if own.has_entries or exchanges_messages(own, theirs):
-            return is_foreign(own, theirs)
-        return not self.invitation.covers(own, peer, offer)
+        settings, own = self.keeper.settings, self.introduction
+        return protocol.is_outsider(settings, own, self._peer(peer, offer))
 
     def is_admitted(self, peer: ServerId) -> bool:
         """Return whether messages from this member number count."""
@@ -246,9 +254,8 @@ class Admission:
         if inputs is None or inputs != self._ticked_with:
             self.reevaluate()  # this node may have committed what contradicts an earlier offer
         self._ticked_with = inputs
-        if self.identity_keeper.storage_error:
-            self._choose_identity()
-        self.evidence_keeper.save()
+        self.keeper.write_identity()
+        self.keeper.save()
         self._peers.offer_changes()
 
     def _inputs(self) -> object:
@@ -264,9 +271,21 @@ class Admission:
 
     def save(self) -> None:
         """Store the evidence that reveals lost data, including all that peers have acknowledged."""
-        self.evidence_keeper.note_own_mark()
-        self.evidence_keeper.collect(self.introduction, self._peers.offers())
-        self.evidence_keeper.save()
+        self.keeper.note_own_mark()
+        self.compare(self._peers.offers())
+        self.keeper.save()
+
+    def compare(self, offers: Mapping[ServerId, Offer]) -> None:
+        """Check this node against its peers' evidence, and record what they have acknowledged."""
+        self.keeper.note_history()
+        for member, offer in offers.items():
+            self.keeper.handle(events.Handshake(self._peer(member, offer)))
+
+    def command(self, event: events.Event) -> None:
+        """Apply an operator's decision about the evidence, store it, and tell the peers."""
+        self.keeper.handle(event)
+        self.keeper.save()
+        self.tick()
 
     def _handle_routine_offer(self, member: ServerId) -> bool:
         """Check the evidence of an admitted peer; return whether no decision needs another look.
@@ -286,7 +305,7 @@ class Admission:
         if offer.evidence == self._checked.get(member):
             return True
         self._checked[member] = offer.evidence
-        self.evidence_keeper.collect(own, {member: offer})
+        self.compare({member: offer})
         return not (self.evidence.fence or self._why_excluded(member, offer))
 
     def reevaluate(self) -> None:
@@ -294,49 +313,36 @@ class Admission:
         offers, self._ticked_with = self._peers.offers(), None
         before = self._node.fence, self.routes
         self.introductions = {m: offer.introduction for m, offer in offers.items()}
-        self.evidence_keeper.note_history()
+        self.keeper.note_history()
         self.adding -= {
             m for m in self.sources if m in offers and self.introductions[m].has_entries
         }
         self.invited = self._invited_among(offers)
-        if not self.identity_keeper.storage_error:  # after an error, only ``tick`` tries again
-            self._choose_identity()
-        self.evidence_keeper.note_own_mark()
-        self.evidence_keeper.collect(self.introduction, offers)
+        has_waited = self.has_waited and not self._peers.outdated()  # it may have a cluster
+        self.keeper.handle(events.Connected(peers=self.connected(), has_waited=has_waited))
+        self.keeper.note_own_mark()
+        self.compare(offers)
         self._checked = {member: offer.evidence for member, offer in offers.items()}
-        self._update_fence()
+        self._node.set_fence(protocol.fence(self.keeper.state, self._node.server))
         self._update_routes(offers)
         self._update_campaigning()
         if (self._node.fence, self.routes) != before:
             self._peers.offer_changes()
 
     def _invited_among(self, offers: Mapping[ServerId, Offer]) -> dict[ServerId, Introduction]:
-        if self.introduction.has_entries and self.identity.cluster is not None:
+        settings, state, own = self.keeper.settings, self.keeper.state, self.introduction
+        if own.has_entries and own.identity.cluster is not None:
             return {}
         return {
-            member: self.introductions[member]
+            member: offer.introduction
             for member, offer in offers.items()
-            if self.invitation.covers(self.introduction, member, offer)
-            and not have_diverged(self.evidence, offer.evidence)
+            if protocol.is_invited_by(settings, state, own, self._peer(member, offer))
         }
 
-    def _choose_identity(self) -> None:
-        self.identity_keeper.choose(
-            list(self.invited.values()),
-            [peer for member, peer in self.introductions.items() if member not in self.invited],
-            has_waited=self.has_waited and not self._peers.outdated(),  # it may have a cluster
-            had_data=not self.introduction.has_entries and self.predecessor_witness() is not None,
-        )
-
-    def _update_fence(self) -> None:
-        fence = fence_of(self.identity, self.evidence)
-        if fence is None and self.identity_keeper.is_switching:
-            fence = Fence(cause=Cause.NO_CLUSTER)
-        self._node.set_fence(fence)
-
     def _update_campaigning(self) -> None:
-        is_allowed = may_campaign(self.identity, self._node.server, has_waited=self.has_waited)
-        self._node.timers.may_campaign = is_allowed and not self.awaits_newest_copy
+        self._node.timers.may_campaign = protocol.may_start_election(
+            self.keeper.state, self._node.server, has_waited=self.has_waited
+        )
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
         """Map each peer connection to its Raft server ID, and notify the node of changes."""
@@ -357,10 +363,10 @@ class Admission:
 
     def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
         """Return the Raft server ID in a peer's handshake; ``None`` if it is not admitted."""
-        peer = offer.introduction
-        if self._node.fence is not None or not exchanges_messages(self.introduction, peer):
+        if member in self.overwriting:
             return None
-        return None if self._why_excluded(member, offer) else peer.identity.server_id
+        keeper, peer = self.keeper, self._peer(member, offer)
+        return protocol.admitted_as(keeper.settings, keeper.state, self._node.server, peer)
 
     def _why_excluded(self, member: ServerId, offer: Offer) -> str:
         reason = why_excluded(self.introduction, self.evidence, member, offer)

@@ -16,8 +16,6 @@ from spec.recovery.identity import (
     ClusterId,
     Contact,
     Identity,
-    Introduction,
-    is_invitation,
     may_found_a_rival,
     was_added,
 )
@@ -62,22 +60,21 @@ class Invitation:
             f"restart it with {spelling.assignment(members=listed)}"
         )
 
-    def covers(self, own: Introduction, peer: ServerId, offer: Offer) -> bool:
-        """Return whether the node may join the cluster of the peer that sent a handshake."""
-        settings, theirs = self.settings, offer.introduction
-        if settings.cluster_id is not None:
-            return show_cluster(theirs.identity.cluster) == settings.cluster_id
-        reached_at = self.peers.reached_at(peer, offer)
+    def contact_with(self, member: ServerId, offer: Offer) -> Contact:
+        """Return how the sender of a handshake relates to what the settings name."""
+        given, cluster = self.settings.cluster_id, offer.introduction.identity.cluster
+        reached_at = self.peers.reached_at(member, offer)
         is_reached = reached_at is not None
-        contact = Contact(
-            is_at_listed_address=is_reached and reached_at == self.peers.given.get(peer),
-            is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(peer),
+        return Contact(
+            has_given_id=None if given is None else show_cluster(cluster) == given,
+            is_at_listed_address=is_reached and reached_at == self.peers.given.get(member),
+            is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(member),
             is_adding=offer.is_adding,
         )
-        return is_invitation(own, theirs, contact, waits_to_be_added=self._waits_to_be_added)
 
     @property
-    def _waits_to_be_added(self) -> bool:
+    def waits_to_be_added(self) -> bool:
+        """Whether the node is to join a cluster, but its settings name none."""
         settings = self.settings
         lists_nobody = all(member == settings.member for member, _ in settings.members)
         return settings.join and lists_nobody and settings.cluster_id is None
@@ -85,7 +82,7 @@ class Invitation:
     def warn_if_unable_to_rejoin(self, identity: Identity, spelling: Spelling) -> None:
         """Log a warning if these settings would leave the node outside after a lost disk."""
         is_inside = identity.server_id is not None
-        if is_inside and self._waits_to_be_added and not was_added(self.settings.member, identity):
+        if is_inside and self.waits_to_be_added and not was_added(self.settings.member, identity):
             cluster = show_cluster(identity.cluster)
             log.warning(
                 "after a lost disk this node would not rejoin, since its settings do not name its "

@@ -19,6 +19,7 @@ from impl.consensus.membership.reachability import (
     unreachable,
 )
 from spec.quorum import members
+from spec.recovery import events
 from spec.recovery.fencing import Cause
 from spec.recovery.identity import knows_a_cluster, member_numbers, numbers_in
 from spec.recovery.replacement import may_take_over
@@ -44,7 +45,7 @@ async def initialize(member: Administered) -> dict[str, Any]:
     )
     if obstacle := _existing_cluster(member) or _missing_founders(member, asked_at):
         raise _refused(obstacle)
-    if not admission.identity_keeper.create_cluster(list(admission.invited.values())):
+    if not admission.keeper.handle(events.Init(admission.connected())):
         raise _refused("this node is busy storing its identity, or a member number is too large")
     await _await_effect(member, lambda: member.node.leader is not None)
     return {
@@ -99,8 +100,7 @@ async def take_over(member: Administered) -> dict[str, Any]:
 
     numbers = sorted(member_numbers(lost))
     log.warning("taking over from %s, by command", ", ".join(f"n{number}" for number in numbers))
-    admission.evidence_keeper.declare_lost(lost)
-    admission.tick()
+    admission.command(events.TakeOver(lost))
     await _await_effect(member, is_complete)
     after = numbers_in(node.server.configuration)
     return {"before": numbers_in(before), "after": after, "done": True}
@@ -125,8 +125,7 @@ async def accept_rollback(member: Administered) -> dict[str, Any]:
         if number not in offers or admission.exclusions.get(number) == FOREIGN:
             raise _refused(f"n{number} may have newer data, but is not connected: start it")
     log.warning("accepting a rollback, by command: writes that no member has are lost")
-    admission.evidence_keeper.accept_rollback(admission.introduction)
-    admission.tick()
+    admission.command(events.AcceptRollback(admission.connected()))
     await _await_effect(member, lambda: _has_leader(member))
     return {"done": True}
 

@@ -66,7 +66,7 @@ def why_outdated(first: LinkMessage, oldest: Release) -> str:
     if release is not None and release >= OLDEST_RELEASE:
         return (
             f"runs release {_show(release)}, which lacks what this cluster has used: start it with "
-            f"{_show(RELEASE)}, or go back with all members at once, as docs/upgrading.md says"
+            f"{_show(RELEASE)}, or go back with all members at once, as CHANGELOG.md says"
         )
     theirs = "0.11 or earlier" if release is None else _show(release)
     return (

@@ -24,11 +24,15 @@ def built_in(options: ModelOptions) -> Scenario | None:
     if name not in built_in_texts() or LOST_DISK in bounds.features:
         return None
     scenario = parse(name, built_in_texts()[name])
+    return with_flags(replace(options, bounds=replace(bounds, scenario=None)), scenario)
+
+
+def with_flags(given: ModelOptions, scenario: Scenario) -> Scenario:
+    """Add flags to the setup of a scenario. With another mutant, its commentary would be false."""
     saved = options_of(scenario.setup)
-    given = replace(options, bounds=replace(bounds, scenario=None))
     setup = shlex.join([*saved.raft_arguments(), *given.raft_arguments()])
     scenario = replace(scenario, setup=setup)
-    if options.mutant in (None, saved.mutant):
+    if given.mutant in (None, saved.mutant):
         return scenario
     try:
         return without_commentary(scenario, begin_run)

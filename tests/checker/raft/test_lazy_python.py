@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.checker.raft.test_foreign_nodes import _keep_logging, check  # noqa: F401 (a fixture)
+from tests.checker.raft.test_foreign_nodes import check
 from tests.support.checker.foreign_nodes import edited
 from tests.support.processes import ROOT
 

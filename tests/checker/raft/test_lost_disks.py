@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from inspect import getmembers, isfunction
 from pathlib import Path
+from sys import monitoring
 
 import pytest
 
@@ -15,7 +17,9 @@ from model_check.raft.lost_disk.driver import Driver, Rules
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Machine
 from model_check.raft.mutants import every
+from model_check.reporting.limits import Limits
 from spec.messages import PreVote, PreVoteResponse
+from spec.recovery import divergence, fencing, identity, protocol, replacement
 from spec.recovery.replacement import response_for_lost_partner
 from spec.state import Index, ServerId, Term
 
@@ -30,6 +34,14 @@ QUICK_SCENARIOS = {
     "duplicate",
     "stale-pair",
     "upgrade-learner",
+    "slow-identity",
+    "waiting",
+    "waiting-stranger",
+    "cluster-id",
+    "predecessor",
+    "twin",
+    "two-leaders",
+    "summary",
 }
 Capture = pytest.CaptureFixture[str]
 
@@ -55,6 +67,33 @@ def test_every_property_beyond_figure_3_kills_a_mutant() -> None:
     figure_3 = {"election_safety", "leader_append_only", "log_matching", "state_machine_safety"}
     names = {p.name for p in LostDiskModel(SCENARIOS["pair"]).properties()}
     assert names - figure_3 <= {mutant.noticed_by for mutant in MUTANTS}
+
+
+@pytest.mark.slow
+def test_the_scenarios_reach_every_rule() -> None:
+    """Each function of ``spec.recovery`` runs early in the search of some scenario."""
+    modules = divergence, fencing, identity, protocol, replacement
+    members = [member for module in modules for member in getmembers(module, isfunction)]
+    functions = [f for name, f in members if name != "__annotate__"]  # Python's own
+    left = {f.__code__ for f in functions if f.__module__.startswith("spec.recovery")}
+
+    def on_start(code, _):
+        left.discard(code)
+        return monitoring.DISABLE
+
+    monitoring.use_tool_id(tool := monitoring.PROFILER_ID, "rules")
+    monitoring.register_callback(tool, monitoring.events.PY_START, on_start)
+    monitoring.set_events(tool, monitoring.events.PY_START)
+    try:
+        for name in *QUICK_SCENARIOS, "init", "rollback", "upgrade-race", "faults-takeover":
+            check(
+                LostDiskModel(SCENARIOS[name]),
+                workers=1,
+                limits=Limits(states=300),
+            )
+    finally:
+        monitoring.free_tool_id(tool)
+    assert sorted(code.co_name for code in left) == []
 
 
 def test_reductions_do_not_change_property_and_witness_results() -> None:

@@ -20,7 +20,6 @@ from model_check.raft.foreign_node.host import RESTART
 from model_check.raft.foreign_node.program import stop_programs
 from tests.checker.raft.test_foreign_nodes import (
     EXAMPLE,
-    _keep_logging,  # noqa: F401 (a fixture)
     check,
     fails_in_both,
     run_machine,

@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from impl.testing.checks.properties import cases
+from impl.testing.monitors.properties import cases
 from model_check import check
 from model_check.core.reductions import Reductions
 from model_check.raft.bounds.flags import parse_setup

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass, field
-from functools import cache
+from dataclasses import dataclass
+from functools import cache, cached_property
 from hashlib import sha256
 
 from model_check.raft.digests import digest_of, is_docstring
@@ -26,11 +26,24 @@ class Definition:
     """What a module does with one of its global names, unless it only imports that name."""
 
     file: File
-    statements: list[ast.stmt] = field(default_factory=list)
-    uses: set[str] = field(default_factory=set)
-    """The full names that it mentions."""
-    decorators: set[str] = field(default_factory=set)
-    """Those of them that only its decorators mention."""
+    statements: list[ast.stmt]
+    names: _Names
+
+    @cached_property
+    def uses(self) -> set[str]:
+        """The full names that it mentions."""
+        return self._mentioned(self.statements) | {f"{self.file.module}.{OTHER_STATEMENTS}"}
+
+    @property
+    def decorators(self) -> set[str]:
+        """Those of them that only its decorators mention."""
+        if not isinstance(function := self.statements[0], ast.FunctionDef):
+            return set()
+        in_function = self._mentioned([function.args, *function.body])
+        return self._mentioned(function.decorator_list) - in_function
+
+    def _mentioned(self, parts: Sequence[ast.AST]) -> set[str]:
+        return {*self.names.mentioned(self.file.module, parts)}
 
     @property
     def digest(self) -> str:
@@ -55,26 +68,18 @@ Definitions = Mapping[str, Definition]
 def definitions_of_spec(mutant: str | None = None) -> Definitions:
     """Return the definitions of all files, whether or not anything imports them."""
     files = files_of_spec(find(mutant) if mutant else None)
-    found: dict[str, Definition] = {}
+    found: dict[str, tuple[File, list[ast.stmt]]] = {}
     imports: dict[str, str] = {}
     for file in files:
         for statement in file.tree.body:
             for name, origin in _bindings(statement):
                 full_name = f"{file.module}.{name}"
-                found.setdefault(full_name, Definition(file)).statements.append(statement)
+                found.setdefault(full_name, (file, []))[1].append(statement)
                 if origin:
                     imports[full_name] = origin
-    found = {name: d for name, d in found.items() if not all(map(imported_names, d.statements))}
+    found = {name: one for name, one in found.items() if not all(map(imported_names, one[1]))}
     names = _Names(found.keys(), imports)
-    for definition in found.values():
-        module, statements = definition.file.module, definition.statements
-        definition.uses = {*names.mentioned(module, statements), f"{module}.{OTHER_STATEMENTS}"}
-        if isinstance(function := statements[0], ast.FunctionDef):
-            in_function = {*names.mentioned(module, [function.args, *function.body])}
-            definition.decorators = {
-                *names.mentioned(module, function.decorator_list)
-            } - in_function
-    return found
+    return {name: Definition(*one, names) for name, one in found.items()}
 
 
 def _bindings(statement: ast.stmt) -> Iterable[tuple[str, str]]:
