@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from itertools import islice
@@ -30,7 +30,8 @@ class Store(Protocol):
     @property
     def is_closed(self) -> bool: ...
     async def read(self, *words: Word) -> Any: ...
-    async def transact(self, change: Callable[[Any], Awaitable[Any]]) -> Any: ...
+    async def _read_all(self, *commands: Words) -> list[Any]: ...
+    async def _write_all(self, *commands: Words, revisions: Mapping[str, int] = ...) -> Any: ...
     def watch(self, prefix: Word, position: str) -> Any: ...
 
 
@@ -40,6 +41,8 @@ class _View:
 
     queue: bytes
     slots: dict[str, bytes | None]
+    revisions: dict[str, int]
+    """Those of the slots and the places, from before their values were read."""
     ahead: dict[str, int]
     """The limit of each earlier waiter."""
     is_waiting: bool
@@ -118,7 +121,7 @@ class ClientLeases:
                 return token
 
     async def _enqueue(self, request: LockRequest) -> None:
-        await self._write(
+        await self._client._write_all(
             ("SET", _place(request.holder), request.name, "PX", _ms(self._place_s)),
             ("APPEND", _queue(request.name), _entry(request.holder, request.limit)),
             *_keep_queue(request.name, self._place_s),
@@ -126,8 +129,9 @@ class ClientLeases:
         self._is_queued, self._called, self._awaited = True, self._lines.join(request), ""
 
     async def _look(self, request: LockRequest) -> _View:
-        self._position = str(await self._client.read("REVISION"))
-        queue = await self._client.read("GET", _queue(request.name)) or b""
+        """Read a lock in two round trips: a hand-over waits for each."""
+        revision, queue = await self._client._read_all(("REVISION",), ("GET", _queue(request.name)))
+        self._position, queue = str(revision), queue or b""
         limits: dict[str, int] = {}
         for entry in queue.decode().split():
             holder, _, limit = entry.partition(":")
@@ -137,13 +141,16 @@ class ClientLeases:
         earlier = order[: order.index(request.holder)]
         slots = [f"lock:{request.name}:{n}" for n in range(max([request.limit, *limits.values()]))]
         keys = [*slots, *map(_place, [*earlier, request.holder])]
-        found = dict(zip(keys, await self._client.read("MGET", *keys), strict=True))
+        numbers, values = await self._client._read_all(("REVISIONS", *keys), ("MGET", *keys))
+        revisions = dict(zip(keys, numbers, strict=True))
+        found = dict(zip(keys, values, strict=True))
         ahead = {holder: limits[holder] for holder in earlier if found[_place(holder)] is not None}
         inside = b" ".join(found[slot] or b"" for slot in slots)
         ended = {h for h in earlier if h not in ahead and h.encode() not in inside}
         return _View(
             queue=queue,
             slots={slot: found[slot] for slot in slots},
+            revisions=revisions,
             ahead=ahead,
             is_waiting=request.holder in limits and found[_place(request.holder)] is not None,
             pruned="".join(_entry(h, limit) for h, limit in limits.items() if h not in ended),
@@ -151,27 +158,20 @@ class ClientLeases:
 
     async def _enter(self, request: LockRequest, view: _View) -> int | None:
         """Exchange the place in the queue for the slot, unless either has changed meanwhile."""
-
-        async def exchange(transaction: Any) -> Any:
-            place, queue = _place(request.holder), _queue(request.name)
-            if (
-                await transaction.get(self._slot) is None
-                and await transaction.get(place) is not None
-            ):
-                transaction.write("SET", self._slot, _value(request), "PX", _ms(request.ttl_s))
-                transaction.write("DEL", place)
-                transaction.write("SET", queue, view.pruned, "IFEQ", view.queue, "KEEPTTL")
-                for words in _keep_queue(request.name, request.ttl_s):
-                    transaction.write(*words)
-                transaction.write("REVISIONS", self._slot)
-            return transaction
-
-        results = (await self._client.transact(exchange)).results
+        place = _place(request.holder)
+        results = await self._client._write_all(
+            ("SET", self._slot, _value(request), "PX", _ms(request.ttl_s)),
+            ("DEL", place),
+            ("SET", _queue(request.name), view.pruned, "IFEQ", view.queue, "KEEPTTL"),
+            *_keep_queue(request.name, request.ttl_s),
+            ("REVISIONS", self._slot),
+            revisions={key: view.revisions[key] for key in (self._slot, place)},
+        )
         return int(results[-1][0]) if results else None
 
     async def _extend(self, request: LockRequest) -> int | None:
         value = _value(request)
-        is_set, revisions, *_ = await self._write(
+        is_set, revisions, *_ = await self._client._write_all(
             ("SET", self._slot, value, "IFEQ", value, "PX", _ms(request.ttl_s)),
             ("REVISIONS", self._slot),
             *_keep_queue(request.name, request.ttl_s),
@@ -184,7 +184,7 @@ class ClientLeases:
 
     async def release(self, request: LockRequest) -> None:
         self._lines.leave(request)
-        await self._write(
+        await self._client._write_all(
             ("DELEX", self._slot or f"lock:{request.name}:0", "IFEQ", _value(request)),
             ("DEL", _place(request.holder)),
             ("DELEX", _queue(request.name), "IFEQ", _entry(request.holder, request.limit)),
@@ -195,7 +195,7 @@ class ClientLeases:
         commands: list[Words] = [("PEXPIRE", _place(r.holder), place_ms) for r in requests]
         for name in sorted({request.name for request in requests}):
             commands += _keep_queue(name, self._place_s)
-        await self._write(*commands)
+        await self._client._write_all(*commands)
 
     async def wait(self, request: LockRequest) -> None:
         if not self._awaited or not self._called.is_set():
@@ -211,16 +211,6 @@ class ClientLeases:
     async def label(self, name: str) -> str | None:
         value: bytes | None = await self._client.read("GET", f"lock:{name}:0")
         return None if value is None else value.decode(errors="replace").split(" ", 2)[-1]
-
-    async def _write(self, *commands: Words) -> Any:
-        """Execute commands atomically, and return their results."""
-
-        async def write(transaction: Any) -> Any:
-            for words in commands:
-                transaction.write(*words)
-            return transaction
-
-        return (await self._client.transact(write)).results
 
 
 def _queue(name: str) -> str:

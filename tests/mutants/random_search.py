@@ -21,7 +21,9 @@ EXAMPLES = 25
 PAGE = ROOT / "docs/testing/stateful.md"
 
 
-def search(bug: Mutant, seed: int, seconds: float, examples: int = EXAMPLES) -> str:
+def search(
+    bug: Mutant, seed: int, seconds: float, examples: int = EXAMPLES, machine: str = ""
+) -> str:
     """Return a line that begins with "found" or "survived"."""
     is_in_library = any(patch.file.startswith("impl/embedding/") for patch in bug.patches)
     with patched_copy(bug.patches, ("impl", "spec", "checked_raft", "examples", "tests")) as root:
@@ -29,7 +31,7 @@ def search(bug: Mutant, seed: int, seconds: float, examples: int = EXAMPLES) -> 
         command = [
             sys.executable,
             script,
-            "library" if is_in_library else "store",
+            machine or ("library" if is_in_library else "store"),
             str(seed),
             str(examples),
             str(seconds),
@@ -56,6 +58,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=inf, help="also limit their CPU time")
     parser.add_argument("--write", action="store_true", help=f"record the score in {PAGE.name}")
     parser.add_argument("--generate", type=int, metavar="N", help="try N mechanical mutants")
+    parser.add_argument("--one-node", action="store_true", help="run only those machines")
     parser.add_argument("--workers", type=int, default=os.cpu_count())
     options = parser.parse_args()
     if options.generate:
@@ -64,7 +67,8 @@ def main() -> None:
         bugs = {name: find(name) for name in options.names or names(FOUND_AT_RANDOM)}
 
     def outcomes_of(bug: Mutant) -> list[str]:
-        return [search(bug, seed, options.seconds, options.examples) for seed in options.seeds]
+        limits = options.seconds, options.examples, "one node" * options.one_node
+        return [search(bug, seed, *limits) for seed in options.seeds]
 
     found, every = 0, []
     with ThreadPoolExecutor(options.workers) as pool:

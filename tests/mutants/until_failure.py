@@ -1,12 +1,13 @@
 """Run a state machine's examples until one fails, unshrunk: ``MACHINE SEED EXAMPLES SECONDS``.
 
-The machine "store" runs those of ``python -m impl.testing --seed SEED``. The machine "library" is
-``LibraryMachine``.
+The machine "store" runs those of ``python -m impl.testing --seed SEED``, and "one node" all but the
+cluster's. The machine "library" is ``LibraryMachine``. EXAMPLES counts seeds.
 """
 
 from __future__ import annotations
 
 import os
+import pkgutil
 import signal
 import sys
 import time
@@ -14,6 +15,7 @@ from itertools import count
 
 from hypothesis.stateful import RuleBasedStateMachine
 
+from impl.testing.__main__ import EXAMPLES_PER_SEED
 from impl.testing.stateful import StoreMachine, check
 
 HANG_S = 60
@@ -48,11 +50,16 @@ class EndsAtFirstFailure(RuleBasedStateMachine):
 if __name__ == "__main__":
     name, first_seed, examples = sys.argv[1], *map(int, sys.argv[2:4])
     limit_s = float(sys.argv[4])
-    base = StoreMachine if name == "store" else library_machine()
-    machine = type(base.__name__, (EndsAtFirstFailure, base), {})
+    bases = {pkgutil.resolve_name(path): n for path, n in EXAMPLES_PER_SEED.items()}
+    if name == "library":
+        bases = {library_machine(): 1}
+    elif name == "one node":
+        del bases[StoreMachine]
+    machines = {type(each.__name__, (EndsAtFirstFailure, each), {}): bases[each] for each in bases}
     signal.signal(signal.SIGPROF, lambda *_: end("found", "an example does not end"))
     for seed in count(first_seed):
         if seed - first_seed == examples or time.process_time() > limit_s:
             end("survived", f"{seed - first_seed} examples")
-        signal.setitimer(signal.ITIMER_PROF, HANG_S)
-        check(machine, examples=1, seed=seed)
+        for machine, per_seed in machines.items():
+            signal.setitimer(signal.ITIMER_PROF, HANG_S)
+            check(machine, examples=per_seed, seed=seed)

@@ -12,9 +12,9 @@ from impl.consensus.storage.snapshots import Reference
 from impl.testing.checks.recovery import check_quiet
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.linearizability.requests import Request
-from impl.testing.procedures import members
-from impl.testing.procedures.mistakes import CONTACT_S, grow_to
-from impl.testing.procedures.wrong_commands import expect_refusal
+from impl.testing.scenarios import members
+from impl.testing.scenarios.mistakes import CONTACT_S, grow_to
+from impl.testing.scenarios.wrong_commands import expect_refusal
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S, agree
 from impl.testing.simulator.nodes import ServerNode
@@ -189,7 +189,14 @@ async def add_stuck_node(system: System, selector: NodeSelector) -> None:
     """Replace a disk while a new node cannot catch up, and then cancel that node's addition."""
     await grow_to(system, 3)
     async with members.stuck_addition(system) as (new, adding):
-        await members.replace_disk(system, selector, 0)
+        await replace_disk(system, selector, 0)
         await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
         await asyncio.wait([adding], timeout=CONTACT_S)
         assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"
+
+
+async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
+    """Wipe a node as soon as all voters are ready."""
+    system.stop_removed()
+    if await until(system.loop, lambda: all(map(system.is_ready, system.voters())), 3):
+        await members.lose_disk(system, selector, downtime_s)

@@ -323,28 +323,6 @@ async def _then_wiped(nemesis: Nemesis, node: Node) -> AsyncIterator[None]:
         await nemesis.cluster.recover(node)
 
 
-@asynccontextmanager
-async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    """Restore a copy from before the latest writes, and perhaps start it in isolation first.
-
-    It is not in ``FAULTS``, because it must not be combined with them: if all peers that have seen
-    the node's later state are down, acknowledged writes can be lost (docs/store/guarantees.md).
-    Clients must be writing meanwhile.
-    """
-    copy, restarts = node.copy(), random.choice([0, 1, 8])
-    await asyncio.sleep(1.5)
-    await node.stop()
-    node.restore(copy)
-    with nemesis.separate([node], nemesis.cluster.others(node)):
-        for _ in range(restarts):
-            node.start()
-            await asyncio.sleep(0.3)
-            await node.stop()
-    node.start()
-    yield f"{node} runs on a stale copy of its data, after {restarts} starts in isolation"
-    await nemesis.cluster.recover(node)
-
-
 # --- The network ---------------------------------------------------------------------------------
 
 

@@ -14,7 +14,6 @@ Two operations may explain the same change, so the search keeps every assignment
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Set
 from dataclasses import replace
@@ -30,7 +29,6 @@ from impl.testing.linearizability.reference import (
     Place,
     Reference,
     Version,
-    size_of,
 )
 from impl.testing.linearizability.requests import (
     Error,
@@ -46,11 +44,9 @@ from impl.testing.observation.situations import Situation
 from impl.testing.observation.timeline import Timeline
 from impl.testing.simulator.small_limits import ExampleLimits
 
-TOLERANCE_MS = 300
-"""By how much the cluster's time may differ from true time."""
 DAY_MS = 86_400_000
-CONTEXT, SUSPECTS = 20, 5
-"""A failure shows so many operations at most, and so many are tried alone."""
+CONTEXT = 20
+"""A failure shows so many operations at most."""
 
 
 class Assignment(NamedTuple):
@@ -75,11 +71,8 @@ class History:
         self.operations: list[Operation] = []
         self.sessions: set[int] = set()
         """The numbers of the sessions that clients have opened."""
-        self.time_may_lag = False
-        """Whether wrong clocks may have let keys live longer than their time to live."""
-        self.tolerance_ms = TOLERANCE_MS
-        self.suspect_runs: list[list[Operation]] = []
-        """After a failure: writes that give the store its keys of that time, and one request."""
+        self.max_lag_ms: int | None = None
+        """How far the cluster's time may be behind true time, if no fault can cost it any."""
         self._versions, self._reference = Versions(log), Reference(limits)
         self._named_since: dict[bytes, int] = {}
         """The clients' keys. Others, such as those of a subclass, may change in any way."""
@@ -260,8 +253,9 @@ class History:
     def _earliest_ms(self, operation: Operation) -> int:
         """Return a lower bound on the cluster's time when a request was sent."""
         by_nodes = operation.clock_ms if operation.status is Status.ANSWERED else 0
-        by_true_time = int(self._began_ms + 1000 * operation.sent_s) - self.tolerance_ms
-        return by_nodes if self.time_may_lag else max(by_nodes, by_true_time)
+        if self.max_lag_ms is None:
+            return by_nodes
+        return max(by_nodes, int(self._began_ms + 1000 * operation.sent_s) - self.max_lag_ms)
 
     def _verdicts_of_watches(self, operation: Operation, version: Version) -> tuple[bool, bool]:
         """Return whether a transaction may run on this version, and whether it may abort."""
@@ -293,22 +287,10 @@ class History:
             open_ones, key=lambda op: (op in suspects, op.status is not Status.UNKNOWN)
         )
         recent = sorted(overlapping[-CONTEXT:], key=lambda each: each.sent_s)
-        writes = [*_writes_of(version, self._named_since)]
-        self.suspect_runs = [[*writes, op] for op in overlapping[::-1][:SUSPECTS] if op in suspects]
         state = _describe({at: version.live(at) for at in version.records})
         lines = [f"At index {version.index} the store has {state}.", "The requests that were open:"]
         lines += map(str, recent)
         raise AssertionError("\n".join([f"not linearizable: {problem}", *lines]))
-
-
-def _writes_of(version: Version, own: Collection[bytes]) -> Iterator[Operation]:
-    """Yield writes that give an empty store these keys; the largest, last, may exceed a quota."""
-    for (database, key), record in sorted(version.records.items(), key=lambda each: size_of(*each)):
-        if version.live((database, key)) and re.fullmatch(rb"[\0!-~]+", key + record.value):
-            expiry = (b"EX", b"100") if record.expires_at else ()
-            name = key if key in own else key.swapcase()  # others write it outside the history
-            request = Request.of(b"SET", name, record.value, *expiry)
-            yield Operation(request, "", 0, 0, databases=frozenset({database}))
 
 
 def _merged(assignments: Set[Assignment]) -> set[Assignment]:

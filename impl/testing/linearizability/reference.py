@@ -137,7 +137,7 @@ class Reference:
 
     def _run(self, database: int, words: Words) -> object:
         name = name_of(words)
-        if name in ("select", "watch"):
+        if name in ("select", "watch", "unwatch"):
             return b"OK"
         operation = COMMANDS[name].operation([*words])
         if name in ("scan", "randomkey"):  # they return some keys

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 from hashlib import sha1
@@ -95,10 +95,11 @@ class Request:
         source = b"local results = {%b} %b" % (b", ".join(made), ENDINGS[self.ending])
         declared = [] if self.hides_names else self.keys
         words = b"%d" % len(declared), *declared, *arguments
+        suffix = b"_RO" if self.hides_names and not self.writes and self.ending != "limit" else b""
         if self.is_loaded:
             digest = sha1(source).hexdigest().encode()
-            return [(b"SCRIPT", b"LOAD", source), (b"EVALSHA", digest, *words)]
-        return [(b"EVAL", source, *words)]
+            return [(b"SCRIPT", b"LOAD", source), (b"EVALSHA" + suffix, digest, *words)]
+        return [(b"EVAL" + suffix, source, *words)]
 
     def __str__(self) -> str:
         text = "; ".join(" ".join(map(shown, words)) for words in self.commands)
@@ -157,12 +158,6 @@ class Operation:
         is_small = len(self.request.commands) <= limits.script_changes
         assert not (text == TOO_SLOW and is_quick), f"a quick script times out:\n{self}"
         assert not (text == TOO_LARGE and is_small), f"a small script is too large:\n{self}"
-
-    def as_arguments(self) -> dict[str, object]:
-        """Return it as the arguments of ``StoreMachine.send_request``, without the defaults."""
-        options = asdict(self.request).items() - asdict(Request(())).items()
-        arguments = dict(sorted(options)) | {"commands": [*map(text_of, self.request.commands)]}
-        return arguments | ({"database": min(self.databases)} if min(self.databases) else {})
 
     def __str__(self) -> str:
         database = " or ".join(map(str, sorted(self.databases)))

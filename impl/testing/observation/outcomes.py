@@ -1,6 +1,6 @@
 """What the end of a request says about its effect, and the check that this is true.
 
-``OUTCOMES`` is the table in docs/library/embedding.md. A request that returns is done.
+A request that returns is done.
 """
 
 from __future__ import annotations
@@ -9,9 +9,7 @@ from asyncio import CancelledError
 from enum import Enum
 from typing import NamedTuple
 
-from impl.consensus.storage.files import StorageError
 from impl.errors import (
-    ChangeRefused,
     CommandRaised,
     LockLost,
     OutcomeUnknown,
@@ -71,23 +69,9 @@ CALL = Operation(
     not_done=(Unavailable, TooLarge, Stopped),
     unknown=(OutcomeUnknown, CancelledError),
 )
-READ = Operation(("read", "leader"), not_done=(Unavailable, Stopped, CancelledError))
-UNTIL = Operation(("until",), not_done=(TimeoutError, Stopped, CancelledError))
 LOCK = Operation(
     ("lock", "semaphore", "election"),
     done=(LockLost,),
     not_done=(TimeoutError, Stopped),
     unknown=(CancelledError,),
 )
-CHANGE = Operation(
-    ("change_members", "add_member", "remove_member", "take_over", "accept_rollback"),
-    not_done=(ChangeRefused, Unavailable, Stopped),
-    unknown=(OutcomeUnknown, CancelledError),
-)
-BACKUP = Operation(
-    ("backup",), not_done=(Unavailable, Stopped, StorageError, OSError, CancelledError)
-)
-COMPACT = Operation(
-    ("compact",), not_done=(Unavailable,), unknown=(Stopped, StorageError, CancelledError)
-)
-OUTCOMES = CALL, READ, UNTIL, LOCK, CHANGE, BACKUP, COMPACT

@@ -28,13 +28,21 @@ class Timeline:
         self.reached: set[Situation] = set()
         self.listeners: list[Callable[[Situation, Node], None]] = []
         """Called whenever a node gets into a situation."""
+        self.is_disturbed: Callable[[], bool] = lambda: False
+        """Tells whether a fault or a procedure is in progress."""
+        self.disturbed_at = self.now()
+        """When the last of them was noted: its start, a part of it, or its end."""
 
     def now(self) -> float:
         """Return the seconds since the example began."""
         return self._loop.now - self._began
 
     def note(self, text: str) -> None:
-        """Add a line."""
+        """Add a line about a fault, or about what the operator does."""
+        self.disturbed_at = self.now()
+        self._add_line(text)
+
+    def _add_line(self, text: str) -> None:
         self._lines.append(f"{self.now():8.3f} s  {text}")
 
     def reach(self, situation: Situation, node: Node | None = None) -> None:
@@ -45,7 +53,7 @@ class Timeline:
         if situation in NOTED:
             server = node.raft.server
             state = f"term {server.current_term}, {describe_log(server.log)}"
-            self.note(f"{node} {NOTED[situation]}: {state}")
+            self._add_line(f"{node} {NOTED[situation]}: {state}")
         for listener in list(self.listeners):
             listener(situation, node)
 

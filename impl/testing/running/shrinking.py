@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -34,13 +34,9 @@ class Shrinker:
         self._choices: Sequence[Choice] = [(n, item) for n in in_full for item in in_full[n]]
         self._failures: dict[tuple[object, ...], Exception | None] = {}
 
-    def shrink(self, guesses: Iterable[Sequence[Call]]) -> tuple[Exception | None, list[Call]]:
-        """Return a like failure, unless the example does not fail again, and the calls for it.
-
-        The first of the ``guesses`` that fails too replaces the example's steps.
-        """
+    def shrink(self) -> tuple[Exception | None, list[Call]]:
+        """Return a like failure, unless the example does not fail again, and the calls for it."""
         if self._fails_with(self._steps):
-            self._steps = next(filter(self._fails_with, guesses), self._steps)
             self._steps = narrow(self._steps, self._fails_with)
             for name in self._in_full:  # each that can go makes all further runs quicker
                 if self._fails_under(rest := [each for each in self._choices if each[0] != name]):

@@ -1,4 +1,12 @@
-"""Faults of an example that take several steps, and check how the cluster responds.
+"""Scripts of several steps, which check how the cluster responds. First, what an operator does:
+
+``members``          membership changes and new disks
+``backups``          backup and restore
+``mistakes``         a start on a stale copy
+``wrong_commands``   administrative commands that must be refused
+``second_use``       after healing, each operation once more in each process
+
+The others are faults:
 
 ``endings``          how an example ends
 ``availability``     the others serve while one node fails

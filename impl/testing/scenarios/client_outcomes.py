@@ -9,12 +9,12 @@ from typing import cast
 
 from impl.client import Client, Transaction
 from impl.testing.checks import promptness
-from impl.testing.checks.lock_handover import LONG_TTL_S, check_handover, check_released
 from impl.testing.example.system_under_test import System
 from impl.testing.observation.outcomes import CALL, LOCK
 from impl.testing.simulator.clusters import RECOVERY_S
 from impl.testing.simulator.network import Endpoint
 from impl.testing.workloads.library_client import LimitedClient, use_again
+from impl.testing.workloads.lock_users import LONG_TTL_S, check_released
 
 FAULTS = "reset", "eviction", "hang", "cancel", "close"
 """An eviction is a reset, before which other clients open sessions."""
@@ -34,8 +34,6 @@ async def run(system: System, random: Random) -> None:
     await promptness.check_prompt(system.loop, system.voters())
     ports = [node.clients for node in system.voters()]
     with closing(LimitedClient(ports, 0, system.limits)) as observer:
-        step_s = 5 * promptness.limit_s(system.loop)
-        await check_handover([lambda use: use(observer)], step_s, system.limits.lock_place_s)
         for fault in FAULTS:
             system.note(f"a client has just sent some requests: {fault}")
             with closing(LimitedClient(ports, 0, system.limits, TIMEOUT_S)) as client:

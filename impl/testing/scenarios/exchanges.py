@@ -18,7 +18,7 @@ from impl.testing.example.system_under_test import System
 from impl.testing.faults.injection import ELECTION_S, REACTION_S
 from impl.testing.faults.points import Point
 from impl.testing.observation.situations import Situation
-from impl.testing.procedures import members
+from impl.testing.scenarios import members
 from impl.testing.scenarios.availability import await_successor
 from impl.testing.scenarios.connections import LONG_BYTES, LONG_WRITE
 from impl.testing.simulator.background import Work

@@ -15,7 +15,7 @@ from functools import partial
 from impl.consensus.transport.wire import PeerMessage
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.observation.taps import tap
-from impl.testing.procedures.mistakes import copy_directory, copy_of
+from impl.testing.scenarios.mistakes import copy_directory, copy_of
 from impl.testing.simulator.nodes import Node, ServerNode
 from spec.log import last_index
 from spec.state import ServerId

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.faults import stray_connections
-from impl.testing.procedures import members
-from impl.testing.scenarios import impostors
+from impl.testing.scenarios import impostors, members
 from impl.testing.simulator.nodes import ServerNode
 from spec.log import base_index, term_at
 from spec.messages import AppendEntries

@@ -5,7 +5,6 @@
 ``background``         work that spans several steps of a test
 ``network``            in-memory connections that can be partitioned, delayed and broken
 ``listener``           a listening socket
-``network_card``       the bandwidth that the connections of one host share
 ``names``              a name server
 ``certificates``       TLS handshakes between members
 ``threads``            runs disk jobs on real threads, in lockstep

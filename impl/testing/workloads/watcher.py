@@ -43,13 +43,13 @@ class Watcher:
         """Read the next changes at a node, and check them. Further reads mostly have to wait."""
         with closing(await Client.connect(node, self._history)) as client:
             for left in reversed(range(reads)):
-                if self._position is None:
-                    self._begin_at(await client.ask_unrecorded((b"REVISION",)))
-                else:
-                    count = 100 if left else random.choice([1, 3, 100])
-                    await self._read(client, self._position, count)
+                await self.read(client, 100 if left else random.choice([1, 3, 100]), BLOCK_MS)
 
-    async def _read(self, client: Client, position: Position, count: int) -> None:
+    async def read(self, client: Client, count: int, block_ms: int) -> bool:
+        """Check the next changes. Return false if it has only lost or found its position."""
+        if (position := self._position) is None:
+            self._begin_at(await client.ask_unrecorded((b"REVISION",)))
+            return False
         due = min(count, revisions.MAX_CHANGES, len(self.unseen()))
 
         def note_applied() -> None:
@@ -59,8 +59,8 @@ class Watcher:
             if is_running and any(event.revision <= applied for event in self.unseen()):
                 due = max(due, 1)
 
-        timer = asyncio.get_running_loop().call_later((BLOCK_MS - WAKE_MS) / 1000, note_applied)
-        read = b"XREAD COUNT %d BLOCK %d STREAMS watch:%b " % (count, BLOCK_MS, self._prefix)
+        timer = asyncio.get_running_loop().call_later((block_ms - WAKE_MS) / 1000, note_applied)
+        read = b"XREAD COUNT %d BLOCK %d STREAMS watch:%b " % (count, block_ms, self._prefix)
         select, start = (b"SELECT", b"%d" % self._database), _as_id(position).encode()
         reply: Any = await client.ask_unrecorded(select, (*read.split(), start))
         timer.cancel()
@@ -68,6 +68,7 @@ class Watcher:
             self._on_trimmed(reply)
         elif status_of(reply) is Status.ANSWERED:
             self._check(client.node, reply[0][1] if reply else [], due)
+        return self._position is not None
 
     async def follow(self, client: impl.client.Client, end: Coroutine[Any, Any, None]) -> None:
         """Check the changes that ``Client.watch`` yields, until ``end`` returns."""

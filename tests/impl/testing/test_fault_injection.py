@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from impl.testing import FAULTS, Operator, ServerNode
-from impl.testing.checks.fault_reports import REPORT_S, REPORTS, check_reported
 from impl.testing.running.shrinking import minimize
+from tests.support.fault_reports import REPORT_S, REPORTS, check_reported
 
 UNREPORTED = {
     "blackout": "no node runs that could report it",

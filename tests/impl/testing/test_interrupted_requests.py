@@ -7,10 +7,11 @@ import inspect
 import pytest
 
 from checked_raft import ChangeRefused, OutcomeUnknown, Replica, Replicated
-from impl.testing.observation.outcomes import CALL, CHANGE, OUTCOMES
+from impl.testing.observation.outcomes import CALL
 from tests.support.doc_runner import ROOT
 from tests.support.library.interruptions.cases import check_case, first_pass
 from tests.support.library.interruptions.programs import PROGRAMS
+from tests.support.library.outcomes import CHANGE, OUTCOMES
 
 
 @pytest.mark.slow

@@ -15,6 +15,8 @@ from impl.testing import Operator, simulate
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.monitors.deadlines import DeadlineMonitor
 from impl.testing.observation.taps import tap
+from impl.testing.simulator.network import Endpoint
+from impl.testing.stateful import StoreMachine, replay
 
 READ, WRITE = ("GET", "k"), ("SET", "k", "1")
 
@@ -104,3 +106,23 @@ def test_a_message_that_the_router_drops_counts_as_lost():
         return nullcontext()
 
     assert ask_a_follower(WRITE, disturb).startswith("UNKNOWN")
+
+
+def test_a_reply_that_a_fault_has_lost_for_good_is_missed_once_all_faults_end(monkeypatch):
+    def example():
+        with replay(StoreMachine) as state:
+            state.start(size=3, seed=0, deployment={}, limits={}, clients=[], endings=[])
+            state.fail_process(fault="pause", node=1, lasts=1, then=None, wait=0.1)
+
+    write, lost = Endpoint.write, []
+
+    def lose_first_reply(end, data):
+        if not lost and end.other.machine is None and end.machine.pauses:
+            end.write = lost.append
+        else:
+            write(end, data)
+
+    example()
+    monkeypatch.setattr(Endpoint, "write", lose_first_reply)
+    with pytest.raises(AssertionError, match="a request hangs: n1 has not replied"):
+        example()

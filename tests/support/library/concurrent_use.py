@@ -23,7 +23,6 @@ from impl.consensus.storage.files import StorageError
 from impl.embedding.objects.object_snapshots import split
 from impl.embedding.replicated import Replicated
 from impl.errors import ClientError, LockLost, OutcomeUnknown, Stopped, TooLarge, Unavailable
-from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.checks.recovery import check_clears, check_quiet
 from impl.testing.faults import catalog, weakness
 from impl.testing.faults.failing_calls import FailingCalls
@@ -41,7 +40,7 @@ from impl.testing.simulator.background import Background, until
 from impl.testing.simulator.clusters import RECOVERY_S, Cluster, agree
 from impl.testing.simulator.nodes import Node
 from impl.testing.simulator.small_limits import ExampleLimits
-from impl.testing.workloads.lock_users import LockUsers
+from impl.testing.workloads.lock_users import LONG_TTL_S, LockUsers
 from tests.support.library import second_use
 from tests.support.library.call_history import CallHistory, UserCall
 

@@ -1,6 +1,6 @@
 """Check that after healing, each operation of the library works again at each member.
 
-``impl.testing.procedures.second_use`` does the same for the store, and says why.
+``impl.testing.scenarios.second_use`` does the same for the store, and says why.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from impl.consensus.storage.files import StorageError
 from impl.embedding.replicated import Replicated
 from impl.errors import ChangeRefused, ClientError
 from impl.locks import PLACE_S
-from impl.testing.checks.lock_handover import check_handover
 from impl.testing.checks.recovery import check_clears
 from impl.testing.objects.simulation import ObjectNode, Use
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S, Cluster
+from tests.support.library.lock_handover import check_handover
 
 HANDOVER_S = 0.2
 

@@ -15,15 +15,16 @@ from impl.consensus.sessions import MAX_SESSIONS
 from impl.embedding.objects.change_executor import STUCK_S
 from impl.embedding.objects.dataclass_state_machine import OPEN_SESSION
 from impl.locks import Lease
-from impl.testing.checks.lock_handover import LONG_TTL_S
 from impl.testing.checks.slow_leader import check_served_under_load
 from impl.testing.faults.catalog import Nemesis, reset_links_of
-from impl.testing.observation.outcomes import CALL, CHANGE
+from impl.testing.observation.outcomes import CALL
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import RECOVERY_S
+from impl.testing.workloads.lock_users import LONG_TTL_S
 from spec.properties.base import Step
 from tests.support.library.interruptions.journals import Process
 from tests.support.library.interruptions.requests import Requests
+from tests.support.library.outcomes import CHANGE
 
 
 async def calls(run: Requests) -> None:

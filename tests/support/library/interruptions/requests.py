@@ -13,23 +13,14 @@ from typing import Any, cast
 from impl.consensus.backup.saved_snapshots import verify
 from impl.errors import Stopped
 from impl.locks import Lease, Locks
-from impl.testing.checks.lock_handover import LONG_TTL_S, check_released
-from impl.testing.observation.outcomes import (
-    BACKUP,
-    CALL,
-    CHANGE,
-    COMPACT,
-    LOCK,
-    READ,
-    UNTIL,
-    Operation,
-)
+from impl.testing.observation.outcomes import CALL, LOCK, Operation
 from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import RECOVERY_S, Cluster, ReplicaCluster, agree
 from impl.testing.simulator.nodes import Crashed
-from impl.testing.workloads.lock_users import Holders
+from impl.testing.workloads.lock_users import LONG_TTL_S, Holders, check_released
 from tests.support.library.interruptions.journals import Journal, Process, append, read_calls
 from tests.support.library.interruptions.timing import ABRUPT_ENDS, Case, Interruption
+from tests.support.library.outcomes import BACKUP, CHANGE, COMPACT, READ, UNTIL
 
 LOCK_WAITS_S = 0.2, 1, 2.5
 """They end before, during and after a failover."""

@@ -3,22 +3,19 @@
 A lease and a place in the queue end by themselves, so a bug in their cleanup shows only as a delay.
 """
 
-from __future__ import annotations
-
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import cycle
 
 from impl.locks import Locks
+from impl.testing.workloads.lock_users import LONG_TTL_S
 
 Process = Callable[[Callable[[Locks], Awaitable[object]]], Awaitable[object]]
 """Runs a function with the locks of one client or member."""
 
 NAME = "handed on"
-LONG_TTL_S = 600.0
-"""Such a lease does not end by itself during a check."""
 
 
 async def check_handover(processes: Sequence[Process], step_s: float, place_s: float) -> None:
@@ -69,14 +66,3 @@ async def check_handover(processes: Sequence[Process], step_s: float, place_s: f
     assert entered == in_turn, f"a lock is not handed on in turn: {entered}"
     await asyncio.gather(*standing)
     await check_leader(None)
-
-
-async def check_released(
-    holder: Callable[[], Awaitable[object]], within_s: int, excused: Collection[str] = ()
-) -> None:
-    """Wait until a lock that nobody is inside has no holder, or one that cannot release it."""
-    for _ in range(within_s):  # a release may be retried
-        if await holder() in (None, *excused):
-            return
-        await asyncio.sleep(1)
-    raise AssertionError("a lock stays taken, although nobody is inside")

@@ -1,10 +1,10 @@
 """The bandwidth of one host, which all its connections to other hosts share."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
+from types import MethodType
 
+from impl.testing.simulator.network import RESET, Endpoint
 from impl.testing.simulator.virtual_time_loop import Loop
 
 TICK_S = 0.01
@@ -58,3 +58,25 @@ class NetworkCard:
         self._queues = {link: queue for link, queue in self._queues.items() if queue}
         if self._queues:
             self._loop.call_later(TICK_S, self._tick, context=self._loop.outside)
+
+
+def install(cards: dict[str, NetworkCard], monkeypatch) -> None:
+    """Let each named machine send through its card. Clients, which have no machine, do not."""
+    enqueue, discard_buffer = Endpoint._enqueue, Endpoint._discard_buffer
+
+    def card_of(sender: Endpoint) -> NetworkCard | None:
+        return cards.get(sender.machine.name) if sender.machine and sender.other.machine else None
+
+    def send(receiver: Endpoint, data: bytes | None) -> None:
+        if data is not RESET and (card := card_of(receiver.other)):
+            card.send(MethodType(enqueue, receiver), data)
+        else:
+            enqueue(receiver, data)
+
+    def discard(sender: Endpoint) -> None:
+        if card := card_of(sender):
+            sender._unread -= card.discard(MethodType(enqueue, sender.other))
+        discard_buffer(sender)
+
+    monkeypatch.setattr(Endpoint, "_enqueue", send)
+    monkeypatch.setattr(Endpoint, "_discard_buffer", discard)

@@ -4,8 +4,6 @@ It begins with a healed cluster, since a copy is detected only while a peer that
 state is up. ``impl.testing.scenarios.impostors`` has what may happen amid other faults.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path
@@ -13,8 +11,8 @@ from pathlib import Path
 from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.checks import fencing
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.procedures import members
-from impl.testing.procedures.wrong_commands import expect_refusal
+from impl.testing.scenarios import members
+from impl.testing.scenarios.wrong_commands import expect_refusal
 from impl.testing.simulator.nodes import ServerNode
 from spec.recovery.replacement import is_voter
 

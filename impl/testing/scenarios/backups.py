@@ -1,7 +1,5 @@
 """Save backups of a simulated cluster, check them, and restore the cluster from one."""
 
-from __future__ import annotations
-
 import asyncio
 
 import msgspec

@@ -4,8 +4,6 @@ The evaluator reads each property's signature as its quantifier, and knows no si
 shares no code with ``model_check``, so that each can expose a mistake in the other.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator

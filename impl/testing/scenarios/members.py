@@ -1,7 +1,5 @@
 """What the operator does to the members in a stateful test, while faults and clients go on."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -74,13 +72,6 @@ async def compact(system: System, lagging: ServerNode) -> None:
                 traffic.fall_silent()
                 await traffic.request(leader, traffic.writing(key))
                 await leader.ask("RAFT", "COMPACT")
-
-
-async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
-    """Wipe a node as soon as all voters are ready."""
-    system.stop_removed()
-    if await until(system.loop, lambda: all(map(system.is_ready, system.voters())), 3):
-        await lose_disk(system, selector, downtime_s)
 
 
 async def lose_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:

@@ -1,9 +1,8 @@
 """Check that a lasting fault is reported to the operator, and nothing once it has healed."""
 
-from __future__ import annotations
-
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from itertools import cycle
 from math import inf
@@ -11,9 +10,9 @@ from random import Random
 from typing import Any
 
 from impl.testing.checks.promptness import WRITE, probe
-from impl.testing.faults.catalog import FAULTS, Nemesis, stale_copy
+from impl.testing.faults.catalog import FAULTS, Nemesis
 from impl.testing.simulator.clusters import Operator
-from impl.testing.simulator.nodes import ServerNode
+from impl.testing.simulator.nodes import Node, ServerNode
 
 REPORT_S = 20.0
 """The longest that a report may take to appear or to clear. It exceeds the TCP timeout."""
@@ -72,6 +71,28 @@ class WorstCase(Random):
 
     def choice(self, seq: Any) -> Any:
         return seq[-1]
+
+
+@asynccontextmanager
+async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    """Restore a copy from before the latest writes, and perhaps start it in isolation first.
+
+    It is not in ``FAULTS``, because it must not be combined with them: if all peers that have seen
+    the node's later state are down, acknowledged writes can be lost (docs/store/guarantees.md).
+    Clients must be writing meanwhile.
+    """
+    copy, restarts = node.copy(), random.choice([0, 1, 8])
+    await asyncio.sleep(1.5)
+    await node.stop()
+    node.restore(copy)
+    with nemesis.separate([node], nemesis.cluster.others(node)):
+        for _ in range(restarts):
+            node.start()
+            await asyncio.sleep(0.3)
+            await node.stop()
+    node.start()
+    yield f"{node} runs on a stale copy of its data, after {restarts} starts in isolation"
+    await nemesis.cluster.recover(node)
 
 
 async def check_reported(

@@ -1,11 +1,9 @@
 """Administrative commands that a healthy cluster must refuse, or that must change nothing."""
 
-from __future__ import annotations
-
 import asyncio
 
 from impl.testing.example.system_under_test import NodeSelector, System
-from impl.testing.procedures import members
+from impl.testing.scenarios import members
 from impl.testing.simulator.nodes import ServerNode
 
 REFUSALS = "REFUSED", "NOTLEADER", "NOLEADER", "ERR"

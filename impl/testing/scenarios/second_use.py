@@ -4,8 +4,6 @@ An interrupted operation may leave a flag set or a request queued. That harms on
 operation of its kind, which would seldom come before a restart. So here it comes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -16,7 +14,7 @@ from impl.testing.checks.pending_requests import SCRIPT
 from impl.testing.checks.promptness import READ, WRITE
 from impl.testing.example.system_under_test import System
 from impl.testing.linearizability.requests import Words
-from impl.testing.procedures import backups, members
+from impl.testing.scenarios import backups, members
 from impl.testing.simulator.clusters import RECOVERY_S, agree
 from impl.testing.simulator.nodes import ServerNode
 from spec.log import base_index, last_index
