@@ -2,7 +2,8 @@
 
 * ``command_line`` dispatches to a command, and ``common_flags`` has the flags that they share.
 * ``check`` explores a model exhaustively, with the flags of ``check_flags``. ``explore``,
-  ``simulate`` and ``replay`` are the commands of these names.
+  ``simulate`` and ``replay`` are the commands of these names; ``explore_user_model`` is the
+  part of the first that concerns ``--model`` and ``--node``.
 * ``select_model`` builds the model that the flags select. Its ``selection`` is the one hook
   through which a command learns what is particular to Raft.
 * ``report`` formats a result, ``result_files`` writes it, and ``counterexample_test`` turns a

@@ -1,292 +1,181 @@
-// Steps through a run or plays it: animates messages between processes, and fades later steps.
-"use strict";
-const element = (name, text, className) => {
-  const made = document.createElement(name);
-  if (text !== undefined) made.textContent = text;
-  if (className) made.className = className;
-  return made;
-};
-const byId = (id) => document.getElementById(id);
-// Replaces an element's children, and keeps the keyboard focus in the same place.
-const fill = (id, parts) => {
-  const used = document.activeElement;
-  const last = [...byId(id).children].findIndex((part) => part.contains(used));
-  byId(id).replaceChildren(...parts);
-  const part = byId(id).children[last];
-  const offered = part ? [part, ...part.querySelectorAll("*")].filter((one) => one.tabIndex === 0) : [];
-  const same = offered.find((one) => one.textContent === used.textContent) ?? offered[0];
-  same?.focus({ preventScroll: true });
-};
-// Waits until no button is pressed: redrawing a pressed button would lose its click.
-const released = async () => {
-  while (document.querySelector("button:active")) await new Promise((go) => setTimeout(go, 30));
-};
-const button = (text, onclick, className) =>
-  Object.assign(element("button", text, className), { onclick });
-// Gives a group of SVG one child for each item, and calls `update` with each pair.
-const patch = (group, items, update) => {
-  const children = [...group.children];
-  for (const child of children.splice(items.length)) child.remove();
-  items.forEach((item, at) => {
-    const made = children[at] ?? document.createElementNS("http://www.w3.org/2000/svg", "g");
-    update(made, item);
-    if (!children[at]) group.append(made);
-  });
-};
-const setMarkup = (group, markup) => {
-  if (group.markup !== markup) group.innerHTML = group.markup = markup;
-};
-const MAX_COLUMNS = 8; // in longer logs, adjacent equal entries share a column
-const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
+// The state of the page, and the actions that step through its run.
+//
+// The state is `{ data, at }`: a run, and how many of its steps are shown. An action is a function
+// from the state to the next one. Actions are taken one at a time, in the order of their arrival,
+// so each sees the result of the one before. The page and its URL are drawn from the state.
 
 const Run = {
-  data: null,
-  at: 0,
+  state: null,
+  queue: Promise.resolve(),
+  waiting: 0, // the actions in the queue
   timer: 0, // the timeout for the next step, while playing
   speed: 1,
-  open: new Set(), // processes whose whole state is shown
 
-  show(data, at) {
-    this.data = data;
-    document.title = [data.verdict[0], data.name].filter(Boolean).join(" · ");
-    byId("name").textContent = data.name;
-    const [title = "", ...why] = data.verdict; // repeated here: the diagram is too wide for phones
-    byId("verdict").replaceChildren(title, ...why.map((line) => element("span", line)));
-    this.draw(data.frame, data.layers);
-    const symbols = data.legend.map(([caption, symbol]) => {
-      const item = element("span", caption);
-      item.insertAdjacentHTML("afterbegin", `<svg class="run" viewBox="-1 -11 44 22">${symbol}</svg>`);
-      return item;
+  // Takes an action of the user, which ends the playback.
+  act(action) {
+    this.play(false);
+    return this.dispatch((state) => {
+      byId("error").textContent = "";
+      return action(state);
     });
-    const rows = "The outlined row took the last step. Step 4+1 follows step 4, and only sends.";
-    const notation = document.createElement("details");
-    notation.append(element("summary", "Notation"), `${rows} ${data.notation}`);
-    byId("legend").replaceChildren(...symbols, notation);
-    this.go(at ?? data.steps.length);
   },
 
-  // Redraws only the parts that differ from those on the screen: a long run has thousands.
-  // The checker has made all parts, and has escaped their texts.
-  draw(frame, layers) {
-    const holder = element("div");
-    holder.innerHTML = frame;
-    const fresh = holder.firstChild;
-    if (!byId("layers")) byId("diagram").replaceChildren(fresh.cloneNode(true));
-    const [drawn, kept] = [byId("diagram").firstChild, byId("layers")];
-    for (const { name, value } of fresh.attributes)
-      if (drawn.getAttribute(name) !== value) drawn.setAttribute(name, value);
-    drawn.style.minWidth = `${0.75 * drawn.viewBox.baseVal.width}px`; // rather than scroll sideways
-    const parts = [...fresh.children];
-    const place = parts.findIndex((part) => part.id === "layers");
-    const isStyle = (part) => part.tagName === "style"; // a new one would restyle every part
-    for (const part of [...drawn.children]) if (part !== kept && !isStyle(part)) part.remove();
-    kept.before(...parts.slice(0, place).filter((part) => !isStyle(part)));
-    kept.after(...parts.slice(place + 1));
-    const headless = layers.map((layer, at) => layer.slice(at < this.data.lanes.length ? 1 : 0));
-    patch(kept, headless, (group, layer) => patch(group, layer, setMarkup));
-    const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
-    drawn.insertAdjacentHTML("beforeend", strip); // it is pinned above the scrolling diagram
-    const heads = layers.slice(0, this.data.lanes.length).map(([head]) => head);
-    byId("heads").insertAdjacentHTML("beforeend", heads.join(""));
-  },
-
-  // Returns the position that the URL names: "#step=3", or "#step=3+1" for a send-only step.
-  stepInUrl() {
-    const name = /^#step=([\d+]+)$/.exec(location.hash)?.[1];
-    return name && name !== "0" ? this.data.steps.findIndex((step) => step.name === name) + 1 : 0;
-  },
-
-  name(at) {
-    return this.data.steps[at - 1]?.name ?? "0";
-  },
-
-  go(at) {
-    const steps = this.data.steps;
-    this.at = Math.max(0, Math.min(at, steps.length));
-    const step = steps[this.at - 1];
-    byId("at").textContent = `step ${this.name(this.at)} of ${this.name(steps.length)}`;
-    byId("step").textContent = this.data.notes?.[this.at - 1] || this.describe(step);
-    for (const part of byId("diagram").querySelectorAll("[data-step]")) {
-      const number = Number(part.dataset.step);
-      part.classList.toggle("later", number >= this.at && this.at < steps.length);
-      part.classList.toggle("now", part.classList.contains("step") && number === this.at - 1);
-    }
-    history.replaceState(null, "", `#step=${this.name(this.at)}`);
-    this.cards();
-    this.moved?.();
-    this.label();
-  },
-
-  describe(step) {
-    if (!step) return "Nothing has happened yet.";
-    const from = step.source === null ? "" : ` receives from ${this.data.lanes[step.source]}`;
-    const effects = [...step.changes, step.refusal].filter(Boolean);
-    const changes = effects.length ? ` → ${effects.join(", ")}` : "";
-    return `${this.data.lanes[step.lane]}${from}: ${step.label}${changes}`;
-  },
-
-  // Scrolls only the diagram, so that the processes stay in view on a small screen.
-  reveal(part) {
-    const outer = byId("diagram").getBoundingClientRect();
-    const inner = part?.getBoundingClientRect() ?? outer;
-    const past = (from, to) => Math.min(from, 0) || Math.max(to, 0);
-    byId("diagram").scrollBy(
-      past(inner.left - outer.left - 50, inner.right - outer.right),
-      past(inner.top - outer.top - 30, inner.bottom - outer.bottom + 10),
-    );
-  },
-
-  // Draws a row for each process, with the logs aligned by index.
-  cards() {
-    const looks = this.data.states[this.at]
-      .map((place) => this.data.looks[place])
-      .map((look) => ({ ...look, cells: look.cells.map((number) => this.data.cells[number]) }));
-    const ends = this.columns(looks);
-    const names = ends.map((end, at) => {
-      const first = (ends[at - 1] ?? 0) + 1;
-      return first < end ? `${first}–${end}` : `${end}`;
-    });
-    const widths = names.map((name) => `minmax(0, ${Math.max(2, 0.6 * name.length)}rem)`);
-    byId("cluster").style.setProperty("--columns", widths.join(" "));
-    byId("indices").replaceChildren(...names.map((name) => element("span", name)));
-    fill("processes", looks.map((look, lane) => this.card(lane, look, ends)));
-    byId("diagram").style.setProperty("--top", `${byId("diagram").offsetTop}px`);
-    for (const place of [".end-of-run:not(.later)", ".now"])
-      this.reveal(byId("diagram").querySelector(place));
-  },
-
-  // Returns the last log index of each column.
-  columns(looks) {
-    const endsOf = (cells) => [...new Set(cells.map((cell) => cell.index))].sort((a, b) => a - b);
-    const all = endsOf(looks.flatMap((look) => look.cells));
-    const isLastOfItsKind = (cell, at, cells) =>
-      ["text", "colour", "is_settled"].some((key) => cell[key] !== cells[at + 1]?.[key]);
-    if (all.length <= MAX_COLUMNS) return all;
-    return endsOf(looks.flatMap((look) => look.cells.filter(isLastOfItsKind)));
-  },
-
-  card(lane, look, ends) {
-    const card = element("div", undefined, `card row k${(look.colour ?? 0) % 8} weight${look.weight}`);
-    card.classList.toggle("changed", this.data.steps[this.at - 1]?.lane === lane);
-    const toggle = () => {
-      this.open[this.open.has(lane) ? "delete" : "add"](lane);
-      this.cards();
+  dispatch(action) {
+    const take = async () => {
+      const next = await action(this.state);
+      await released();
+      if (next !== this.state) this.commit(next);
     };
-    const name = button(`${this.data.lanes[lane]}: ${look.title}`, toggle, "name");
-    name.ariaExpanded = this.open.has(lane);
-    const fields = element("dl");
-    for (const [field, value] of look.fields)
-      fields.append(element("dt", field), element("dd", value));
-    card.append(name, ...(this.more?.(card, lane) ?? []), fields);
-    if (look.badge || look.cells.length) name.after(this.log(look.cells, ends));
-    return card;
+    this.count(+1);
+    this.queue = this.queue.then(take).catch(showError).finally(() => this.count(-1));
+    return this.queue;
   },
 
-  log(cells, ends) {
-    const log = element("p", undefined, "log");
-    let first = 1; // a grid counts its columns from 1
-    for (const cell of cells.filter(({ index }) => ends.includes(index))) {
-      const shown = element("span", cell.text, `k${cell.colour % 8}`);
-      shown.classList.toggle("settled", cell.is_settled);
-      const next = ends.indexOf(cell.index) + 2;
-      shown.title = cell.title;
-      shown.style.gridColumn = `${first} / ${next}`;
-      log.append(shown);
-      first = next;
+  count(change) {
+    this.waiting += change;
+    if (!this.waiting) this.onIdle?.();
+    byId("processes").setAttribute("aria-busy", this.waiting > 0);
+  },
+
+  // An action may add `isNew` for an entry in the browser's history, and `flies` for an animation.
+  commit(next) {
+    const { isNew, flies, ...state } = next ?? {};
+    this.state = next && state;
+    this.showInUrl(isNew);
+    View.show(this.state);
+    this.label();
+    if (flies) View.fly(state.data.steps[state.at - 1], this.speed);
+  },
+
+  showInUrl(isNew) {
+    clearTimeout(this.urlTimer);
+    if (!this.state) return; // the URL that has failed stays, so that it can be corrected
+    const { data, at } = this.state;
+    const url = new URL(`${this.query?.(data) ?? ""}#step=${nameOf(data, at)}`, location);
+    if (url.href === location.href) return;
+    try {
+      history[isNew ? "pushState" : "replaceState"](null, "", url);
+    } catch {
+      // A browser allows only so many changes in a row, which a held key exceeds.
     }
-    return log;
+    if (url.href !== location.href) this.urlTimer = setTimeout(() => this.showInUrl(isNew), 1000);
   },
 
-  // Animates a message from one card to another.
-  async fly({ source, lane, label }) {
-    if (source === null || reducedMotion) return;
-    const message = element("span", label, "letter");
-    const transform = [source, lane].map((process) => {
-      const { x, y } = byId("processes").children[process].firstChild.getBoundingClientRect();
-      return `translate(${x}px, ${y}px)`;
+  // Follows the URL, at the start and whenever the user has changed it.
+  open({ mayPlay } = {}) {
+    const { search, hash } = location;
+    clearTimeout(this.urlTimer);
+    this.act(async () => {
+      try {
+        const data = await this.load(search.slice(1));
+        const plays = mayPlay && data.plays && !hash;
+        if (plays && !reducedMotion && this.waiting === 1) this.play(true);
+        return { data, at: plays ? 0 : positionIn(data, hash) };
+      } catch (error) {
+        showError(error);
+        return null;
+      }
     });
-    document.body.append(message);
-    const animation = message.animate({ transform }, { duration: 800 / this.speed, easing: "ease-in-out" });
-    await animation.finished.finally(() => message.remove());
   },
 
-  play(plays = !this.timer) {
+  load: () => JSON.parse(byId("run").textContent),
+
+  play(plays) {
     clearTimeout(this.timer);
-    const pause = (1000 + 35 * byId("step").textContent.length) / this.speed;
+    const pause = (1600 + 35 * byId("step").textContent.length) / this.speed;
     this.timer = plays ? setTimeout(() => this.tick(), pause) : 0;
     this.label();
   },
 
+  // Takes the next step of the playback, unless the user has acted since it was due.
   async tick() {
     const turn = this.timer;
-    const { steps, loop } = this.data;
-    if (loop && this.at === steps.length) this.go(steps.length - loop); // a lasso repeats its cycle
-    const step = steps[this.at];
-    if (step) await this.fly(step);
-    await released();
-    if (this.timer !== turn) return; // the user has pressed a button meanwhile
-    if (step) this.go(this.at + 1);
-    const isOver = step ? this.at === steps.length && !loop : !(await this.extend?.());
-    if (this.timer === turn) this.play(!isOver);
+    await this.dispatch((state) => (this.timer === turn ? this.advance(state) : state));
+    if (this.timer === turn) this.play(true);
   },
+
+  advance(state) {
+    const { steps, loop } = state.data;
+    if (state.at === steps.length && !loop) return this.beyondEnd(state);
+    const at = 1 + (state.at < steps.length ? state.at : steps.length - loop); // a lasso repeats
+    if (at === steps.length && !loop) this.play(false);
+    return { data: state.data, at, flies: true };
+  },
+
+  beyondEnd: (state) => moveTo(state, 0),
+  atEnd: "Play again",
 
   label() {
-    const isOver = this.at === this.data?.steps.length;
-    byId("play").textContent = this.timer ? "Pause" : isOver ? this.atEnd ?? "Play again" : "Play";
-  },
-
-  step(at) {
-    this.play(false);
-    this.go(at);
+    const { data, at } = this.state ?? {};
+    const isOver = data && at === data.steps.length && !data.loop;
+    byId("play").textContent = this.timer ? "Pause" : isOver ? this.atEnd : "Play";
   },
 };
+
+// Waits until no control is pressed: redrawing it would lose its click.
+const released = async () => {
+  while (document.querySelector("main :is(button, summary):active"))
+    await new Promise((resume) => setTimeout(resume, 30));
+};
+
+const showError = (error) => {
+  Run.play(false);
+  byId("error").textContent = error.message ?? error;
+};
+
+// Returns the position that "#step=3" names; or else the one at which the run was saved.
+const positionIn = (data, hash) => {
+  const name = hash ? decodeURIComponent(hash).replace(/^#step=/, "") : data.shown;
+  if (!name) return data.steps.length;
+  const at = data.steps.findIndex((step) => step.name === name) + 1;
+  if (at || name === "0") return at;
+  throw new Error(`This run has no step ${name}: its last is ${nameOf(data, data.steps.length)}.`);
+};
+
+const moveTo = (state, wanted) => {
+  const at = Math.max(0, Math.min(wanted, state.data.steps.length));
+  return at === state.at ? state : { data: state.data, at };
+};
+const move = (where) => () => Run.act((state) => state && moveTo(state, where(state.at)));
 
 const keys = {
-  ArrowLeft: () => Run.step(Run.at - 1),
-  ArrowRight: () => Run.step(Run.at + 1),
-  Home: () => Run.step(0),
-  End: () => Run.step(Run.data.steps.length),
+  Home: (byId("first").onclick = move(() => 0)),
+  ArrowLeft: (byId("back").onclick = move((at) => at - 1)),
+  ArrowRight: (byId("next").onclick = move((at) => at + 1)),
+  End: (byId("last").onclick = move(() => Infinity)),
+  Escape() {
+    for (const menu of document.querySelectorAll("details[open]")) {
+      if (menu.contains(document.activeElement)) menu.firstChild.focus();
+      menu.open = false;
+    }
+  },
 };
 addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.altKey || event.metaKey || !keys[event.key] || !Run.data) return;
+  const { target, key } = event;
+  const scrollsSideways = target === byId("diagram") && target.scrollWidth > target.clientWidth;
+  const hasOwnKeys = scrollsSideways || target.tagName === "SELECT";
+  if (event.ctrlKey || event.altKey || event.metaKey || !keys[key] || !Run.state) return;
+  if (hasOwnKeys && key !== "Escape") return;
   event.preventDefault();
-  keys[event.key]();
+  keys[key]();
 });
-byId("first").onclick = keys.Home;
-byId("back").onclick = keys.ArrowLeft;
-byId("next").onclick = keys.ArrowRight;
-byId("last").onclick = keys.End;
+
 byId("play").onclick = () => {
-  const isOver = Run.at === Run.data.steps.length;
-  if (!Run.timer && !Run.extend && !Run.data.loop && isOver) Run.go(0);
-  Run.play();
+  Run.play(!Run.timer);
+  if (Run.timer) Run.tick();
 };
 byId("speed").onclick = () => {
   Run.speed = Run.speed === 4 ? 0.5 : Run.speed * 2;
   byId("speed").textContent = `speed ${Run.speed}`;
 };
-byId("diagram").onscroll = () => {
-  const { firstChild: drawn, scrollTop } = byId("diagram");
-  const top = (scrollTop * drawn.viewBox.baseVal.width) / drawn.getBoundingClientRect().width;
-  byId("heads").style.transform = `translateY(${Math.max(0, top - 24)}px)`;
+byId("diagram").onclick = ({ target }) => {
+  const step = target.closest(".step");
+  if (step) move(() => Number(step.dataset.step) + 1)();
 };
-byId("diagram").onclick = (event) => {
-  const step = event.target.closest(".step");
-  if (step) Run.step(Number(step.dataset.step) + 1);
-};
-// The browser scrolls a focused control into view, but knows nothing of the sticky header.
-new ResizeObserver(([{ target }]) => {
-  const isSticky = getComputedStyle(target).position === "sticky";
-  byId("cluster").parentElement.style.setProperty("--header", `${isSticky * target.offsetHeight}px`);
-}).observe(document.querySelector("header"));
-const showError = (text) => {
-  Run.play(false);
-  byId("error").textContent = text;
-};
+// Whoever opens a menu or a state wants to read it, so the playback stops for that too.
+addEventListener("click", ({ target }) => {
+  if (target.closest("summary, select, .name")) Run.play(false);
+});
+addEventListener("popstate", () => Run.open());
 addEventListener("error", (event) => showError(event.message));
-addEventListener("unhandledrejection", (event) => showError(event.reason));
-const embedded = byId("run").textContent.trim();
-if (embedded) {
-  Run.data = JSON.parse(embedded);
-  Run.show(Run.data, location.hash ? Run.stepInUrl() : undefined);
-}
+addEventListener("DOMContentLoaded", () => Run.open({ mayPlay: true }));

@@ -185,16 +185,18 @@ class LocalCluster:
             for i in sorted(self._removed_nodes()):
                 self.removed |= {i}
                 self._save()
-                self._stop([self.processes.pop(i)])
+                del self.http[i]
+                self.killed.discard(i)
+                self._stop([self.processes.pop(i)] if i in self.processes else [])
                 report(f"n{i} was removed from the cluster: it is stopped, and not started again")
 
     def _removed_nodes(self) -> set[int]:
-        """Return the running nodes that the leader does not count as members."""
-        for i in self.processes:
+        """Return the nodes that the leader does not count as members."""
+        for i in list(self.processes):
             status = ask_http(self.http[i], "/status")
             if status.get("role") == "leader" and not status["joint"]:
                 joining = [peer["member"] for peer in status["peers"]]
-                return set(self.processes) - {*status["members"], *joining}
+                return set(self.http) - {*status["members"], *joining}
         return set()
 
     def stop(self) -> None:
@@ -209,6 +211,7 @@ class LocalCluster:
         """Send SIGTERM to each process, and SIGKILL to those that do not end in time."""
         for process in processes:
             process.terminate()
+            process.send_signal(signal.SIGCONT)  # it may have been paused
         deadline = time.monotonic() + STOP_S
         for process in processes:
             try:

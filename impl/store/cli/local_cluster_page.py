@@ -7,10 +7,13 @@ It listens on the loopback address. Requests from other sites are rejected by th
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from operator import itemgetter
 from threading import Thread
 from typing import Any
 from urllib.parse import unquote
@@ -20,6 +23,8 @@ from impl.store.monitoring.metrics import PAGE
 
 Actions = Mapping[str, Callable[[int], None]]
 """The actions on a node, by button name."""
+ENDED_BY = {"resume": "pause", "reconnect": "cut off"}
+ELECTIONS = 10
 
 
 class LocalPage(ThreadingHTTPServer):
@@ -30,8 +35,10 @@ class LocalPage(ThreadingHTTPServer):
         super().__init__((HOST, port), _Handler)
         self.nodes = nodes
         self.actions = actions
-        self.faults: dict[int, str] = {}
-        """The button that was pressed last, by member."""
+        self.faults = defaultdict[int, set[str]](set)
+        """The faults that the page has begun and not ended, by member."""
+        self._elections: dict[int, dict[str, int]] = {}
+        """The first report of each term's leader, which a restarted node reports again."""
         self.hosts = {f"{name}:{self.server_port}" for name in (HOST, "localhost")}
         Thread(target=self.serve_forever, name="page", daemon=True).start()
 
@@ -45,35 +52,41 @@ class LocalPage(ThreadingHTTPServer):
 
     def overview(self) -> dict[str, Any]:
         """Return the status of every node, and the elections that they know of."""
-        with ThreadPoolExecutor(max(len(self.nodes), 1)) as pool:
-            nodes = list(pool.map(_ask, self.nodes, self.nodes.values()))
-        for node in nodes:
-            node["trouble"] = self.faults.get(node["member"])
-        answered = [node for node in nodes if "elections" in node]
-        leaders = {(e["term"], e["leader"]): e for node in answered for e in node["elections"]}
+        ports = dict(self.nodes)  # another thread may remove one
+        with ThreadPoolExecutor(max(len(ports), 1)) as pool:
+            answers = list(pool.map(partial(ask_http, path="/overview"), ports.values()))
+        reports = [election for answer in answers for election in answer.get("elections", ())]
+        for election in sorted(reports, key=itemgetter("at_ms")):
+            self._elections.setdefault(election["term"], election)
+        nodes = []
+        for member, answer in zip(ports, answers, strict=True):
+            node = {"member": member, "faults": sorted(self.faults[member])}
+            if answer:
+                node |= {"status": answer["nodes"][0]["status"], "load": answer["load"]}
+            nodes.append(node)
         return {
-            "nodes": [
-                {k: node.get(k) for k in ("member", "status", "error", "trouble")} for node in nodes
-            ],
-            "elections": [leaders[key] for key in sorted(leaders, reverse=True)][:10],
-            "load": {
-                name: sum(node["load"][name] for node in answered)
-                for name in ("commands", "writes", "write_seconds")
-            },
+            "nodes": nodes,
+            "elections": [self._elections[term] for term in sorted(self._elections)[-ELECTIONS:]],
             "controls": list(self.actions),
         }
 
-
-def _ask(member: int, port: int) -> dict[str, Any]:
-    """Return one node's overview, or the reason why there is none."""
-    if not (response := ask_http(port, "/overview")):
-        return {"member": member, "error": "is starting or has exited: see its log"}
-    return {**response, **response["nodes"][0]}
+    def press(self, member: int, action: str) -> None:
+        """Begin or end a fault. Raises ``OSError`` if a node cannot be started."""
+        if action == "stop":
+            self.overview()  # for the elections that only this process knows
+        self.actions[action](member)
+        if action == "stop":
+            self.faults[member] = {action}  # the others end with the process
+        elif action == "start":
+            self.faults[member] = set()
+        elif action in ENDED_BY:
+            self.faults[member].discard(ENDED_BY[action])
+        else:
+            self.faults[member].add(action)
 
 
 class _Handler(BaseHTTPRequestHandler):
     server: LocalPage
-    protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
         """Serve the page and its data."""
@@ -92,9 +105,12 @@ class _Handler(BaseHTTPRequestHandler):
         if not self._is_ours() or "Origin" not in self.headers:
             self._send(HTTPStatus.FORBIDDEN, "cross-origin requests are not allowed\n")
         elif action in self.server.actions and member in map(str, self.server.nodes):
-            self.server.faults[int(member)] = action
-            self.server.actions[action](int(member))
-            self._send(HTTPStatus.OK, "done\n")
+            try:
+                self.server.press(int(member), action)
+            except OSError as error:
+                self._send(HTTPStatus.INTERNAL_SERVER_ERROR, f"{error}\n")
+            else:
+                self._send(HTTPStatus.OK, "done\n")
         else:
             self._send(HTTPStatus.NOT_FOUND, "there is no such button\n")
 

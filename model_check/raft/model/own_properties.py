@@ -15,4 +15,4 @@ def is_written_by_user(name: str) -> bool:
     if any(goal.name == name for goal in GOALS):
         return any(each.startswith("spec.properties.goals.") for each in reviewed.changed())
     full_names = [reviewed.full_name(prop) for prop in PROPERTIES if prop.name == name]
-    return any(each in reviewed.changed() or each not in reviewed.recorded() for each in full_names)
+    return any(reviewed.has_changed(n) or n not in reviewed.recorded() for n in full_names)

@@ -31,9 +31,8 @@ def test_overview_lists_unreachable_nodes(page):
     status, text = ask(page, "GET", "/overview")
     found = json.loads(text)
     assert status == 200
-    assert [(node["member"], node["status"]) for node in found["nodes"]] == [(1, None), (2, None)]
+    assert found["nodes"] == [{"member": 1, "faults": []}, {"member": 2, "faults": []}]
     assert found["controls"] == ["stop"]
-    assert "is starting" in found["nodes"][0]["error"]
     assert ask(page, "GET", "/")[0] == 200
 
 
@@ -47,4 +46,4 @@ def test_buttons_accept_only_same_origin_requests(page):
     assert ask(page, "POST", "/nodes/2/burn", Origin=own)[0] == 404
     assert page.done == [2]
     stopped = json.loads(ask(page, "GET", "/overview")[1])["nodes"][1]
-    assert stopped["trouble"] == "stop"
+    assert stopped["faults"] == ["stop"]
