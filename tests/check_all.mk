@@ -29,7 +29,7 @@ FINDING_EDITS := $(addprefix model_check/raft/proof/,__init__.py symbolic/__init
 	$(call sources,model_check/raft/proof/symbolic/coverage)
 OF_SESSIONS := impl/consensus/__init__.py impl/consensus/sessions.py impl/machine.py
 OF_TESTS := $(call sources,tests/support/checker tests/support/spec) tests/conftest.py \
-	tests/mutants/__init__.py impl/testing/checks/properties.py
+	tests/mutants/__init__.py impl/testing/monitors/properties.py
 $(call stamps,features five-servers): $(filter-out $(NOT_IN_SEARCH),$(OF_CHECKER)) $(FINDING_EDITS) \
 	$(call sources,benchmarks/checker) benchmarks/common.py
 $(PROOFS) $(MUTANTS_OF_RULES) $(call stamps,refinement model-tests checker-tests): $(OF_CHECKER)
@@ -47,7 +47,7 @@ $(call stamps,ci quick-tests slow-tests long-tests manual code-mutants $(OF_DEPE
 check-release: $(call stamps,ci proofs rule-mutants proof-mutants stateful) ## run the gate of a release, in about two hours: CI, the proofs, the mutants of the rules, and ten minutes of stateful tests
 check-tests: $(TESTS) ## run CI, the quick tests on every Python and with the lowest and newest dependencies, the slow and long ones, ten minutes of stateful tests, and build the manual
 check-proofs: $(PROOFS) ## run the proofs with two seeds, check that they need each lemma, and run the prover's long tests
-check-searches: $(SEARCHES) ## repeat the searches of docs/results/features.md, check refinement, and run the checker's long tests
+check-searches: $(SEARCHES) ## repeat the searches of docs/internals/exhaustive-runs.md, check refinement, and run the checker's long tests
 check-mutants: $(MUTANTS_OF_RULES) $(MUTANTS_OF_CODE) ## check that the checker, the proof and the tests find the bugs that are planted for them
 
 LONG_TESTS := $(PYTEST) -m long --failed-first

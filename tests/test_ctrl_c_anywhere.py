@@ -69,10 +69,10 @@ work()  # the locks of imports are not of interest
 """
 
 STATEFUL_TESTS = """
-from impl.testing.running.workers import outcomes
+from impl.testing.running.workers import Job, outcomes
 
 def work():
-    assert len([*outcomes("no:such_machine", 1, 0, 1, 0)]) == 1
+    assert len([*outcomes([Job("no:such_machine", 1)], 1, 0, 1, 0)]) == 1
 
 work()  # the locks of imports are not of interest
 """

@@ -1,6 +1,6 @@
 """Run each command at one size and at ten times that, and compare the CPU times.
 
-``--write`` puts the table into BENCHMARKS.md.
+``--write`` puts the rows that grow fastest into BENCHMARKS.md.
 """
 
 from __future__ import annotations
@@ -13,9 +13,12 @@ from benchmarks.common import machine, replace_between
 from benchmarks.growth import checker, library, store  # noqa: F401 (they declare the cases)
 from benchmarks.growth.cases import CASES, Case, Trial
 
+SHOWN_RATIO = 15
+"""The page has the rows whose ratio is above this."""
 
-def row(case: Case, runs: int) -> str:
-    """Return the medians of alternating runs, less the start."""
+
+def row(case: Case, runs: int) -> tuple[str, float]:
+    """Return the medians of alternating runs, less the start, and their ratio."""
     case.run(case.sizes[0])  # for the imports
     rounds = [[case.run(size) for size in case.sizes] for _ in range(runs)]
     _, few, many = (trial.size for trial in rounds[0])
@@ -28,7 +31,7 @@ def row(case: Case, runs: int) -> str:
     small, large, ratio = times(lambda trial: trial.seconds)
     *_, own_ratio = times(lambda trial: trial.seconds - trial.collecting_s)
     cells = f"{few:,} | {many:,} | {small:.2f} | {large:.2f} | {ratio:.0f} | {own_ratio:.0f}"
-    return f"| {case.title} | {cells} |"
+    return f"| {case.title} | {cells} |", ratio
 
 
 def main() -> None:
@@ -39,17 +42,21 @@ def main() -> None:
     choice.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     choice.add_argument("--only", nargs="+", default=[""], metavar="WORD", help="of the titles")
     options = parser.parse_args()
-    lines = [
-        f"{machine()}\n",
+    heading = [
         "| job: what its size counts | small | large | small, s | large, s | ratio | without GC |",
         "|---|--:|--:|--:|--:|--:|--:|",
     ]
-    print(*lines, sep="\n", flush=True)
+    print(f"{machine()}\n", *heading, sep="\n", flush=True)
+    steep = []
     for case in CASES:
         if any(word in case.title for word in options.only):
-            lines.append(row(case, options.runs))
-            print(lines[-1], flush=True)
+            line, ratio = row(case, options.runs)
+            print(line, flush=True)
+            if ratio > SHOWN_RATIO:
+                steep.append(line)
     if options.write:
+        total = f"{len(steep)} of {len(CASES)} jobs have a ratio above {SHOWN_RATIO}"
+        lines = [f"{machine()}; {total}:\n", *heading, *steep]
         replace_between("<!-- begin: growth -->", "<!-- end: growth -->", "\n".join(lines))
 
 

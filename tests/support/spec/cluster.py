@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Self, get_args
 
-from impl.testing.checks.properties import KINDS, cases
+from impl.testing.monitors.properties import KINDS, cases
 from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from impl.store.cli.local_cluster import is_free
-from tests.support.doc_runner import ROOT, Command, commands, shell
+from tests.support.doc_runner import ROOT, Command, commands, save_programs, shell
 from tests.support.processes import PORTS
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -30,6 +30,7 @@ def free_port_prefix() -> str:
 
 @pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
 def test_every_command_prints_the_documented_output(tmp_path: Path) -> None:
+    save_programs(ROOT / "docs/store/operations.md", tmp_path)
     moved = partial(PORT.sub, free_port_prefix())
     with shell(tmp_path) as reader:
         for command in commands(ROOT / "docs/store/operations.md"):
