@@ -1,7 +1,5 @@
 """What all benchmarks share: the machine's description, and how a table gets into its page."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

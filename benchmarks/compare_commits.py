@@ -4,8 +4,6 @@ The speed of a shared machine varies from minute to minute, so each figure is th
 pairs of runs, in alternating order.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

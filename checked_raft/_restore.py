@@ -1,7 +1,5 @@
 """``restore``, which takes the backups of both products, and so belongs to neither."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 

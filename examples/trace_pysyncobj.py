@@ -8,8 +8,6 @@ restarts with all its files. PySyncObj has no public view of its log, so ``state
 private field of version 0.3.17.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

@@ -1,7 +1,5 @@
 """The spelling of a network address, which the servers and the client share."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -1,7 +1,5 @@
 """The server's encoding of Raft's messages and entries, for programs that drive the rules."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from impl.consensus.transport.wire import Malformed, Wire

@@ -1,7 +1,5 @@
 """The memory limits of Linux control groups, versions 1 and 2, for the server and the checker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A signal handler may raise between any two instructions. Within an executor or a
 leave a lock taken, and the executor then never shuts down.
 """
 
-from __future__ import annotations
-
 import math
 import signal
 import threading

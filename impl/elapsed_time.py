@@ -3,8 +3,6 @@
 The event loop's clock stands still while the machine sleeps, and uvloop's has whole milliseconds.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The caller's side of a session, for the store's client and for an embedded member."""
 
-from __future__ import annotations
-
 
 class SerialNumbers:
     """Numbers the requests of a session, so that they can be retried (§8)."""

@@ -10,8 +10,6 @@ No rule of Raft is in this file. ``Node.handle`` passes each event to ``spec.raf
 persists, sends and applies, in that order. ``Service`` turns HTTP requests and timers into events.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

@@ -5,8 +5,6 @@ A global state consists of the state of each process, every message ever sent, a
 has bounds, so its state space is finite, and an invariant can be checked in every state.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, starmap

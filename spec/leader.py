@@ -1,7 +1,5 @@
 """Definitions for a leader's rules: appending to its log, and building its requests (§5.3, §7)."""
 
-from __future__ import annotations
-
 from spec.events import Effects, PersistEntries, Send
 from spec.extensions.parallel_writes import with_durable_index
 from spec.log import append, base_index, entries_from, last_index, term_at

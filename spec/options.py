@@ -1,7 +1,5 @@
 """The extensions of Figure 2 that can be switched on, and the two profiles."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

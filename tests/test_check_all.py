@@ -1,7 +1,5 @@
 """``make check-all`` repeats a check if, and only if, what it reads has changed since its start."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

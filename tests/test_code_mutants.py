@@ -1,7 +1,5 @@
 """The mutants in ``tests/mutants`` apply to the sources; ``make check-all`` kills each one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Ctrl-C ends a wait for threads or processes, whichever lock the main thread has just taken."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

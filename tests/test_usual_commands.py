@@ -1,7 +1,5 @@
 """Ordinary habits work, and a missing or hidden package gets one line with the remedy."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import sysconfig

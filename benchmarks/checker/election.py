@@ -4,8 +4,6 @@
 time. A sent message stays in the network, and can be delivered at any time, any number of times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum

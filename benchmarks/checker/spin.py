@@ -4,8 +4,6 @@ Both search every state, without reductions and on one core. A second table time
 SPIN has no counterpart of. ``--write`` puts both into BENCHMARKS.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

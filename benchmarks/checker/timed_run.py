@@ -1,7 +1,5 @@
 """Run the checker in a process of its own, and time it with its startup."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

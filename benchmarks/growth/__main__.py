@@ -3,8 +3,6 @@
 ``--write`` puts the rows that grow fastest into BENCHMARKS.md.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from statistics import median

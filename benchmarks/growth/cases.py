@@ -1,7 +1,5 @@
 """Declare a job that has a size, and measure its CPU time."""
 
-from __future__ import annotations
-
 import gc
 import io
 import time

@@ -1,7 +1,5 @@
 """The commands of the checker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The ways to use the library, on a cluster of one member."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager

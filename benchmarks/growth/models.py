@@ -1,7 +1,5 @@
 """Models whose size is one number."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from model_check import AllStates, AnyState, Channel, Model, Outcome, Property

@@ -1,7 +1,5 @@
 """``raftctl`` and the Python client, on a cluster of one node, whose CPU time counts too."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Awaitable, Callable, Iterator

@@ -5,8 +5,6 @@ member is added while a client keeps writing, and all keys are deleted. The byte
 to disk are as reported by the operating system.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Run the processes of a benchmark, talk to them, and wait for them."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

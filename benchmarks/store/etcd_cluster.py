@@ -1,7 +1,5 @@
 """Start three nodes of etcd, and talk to them through its JSON gateway."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Sequence

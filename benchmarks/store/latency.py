@@ -4,8 +4,6 @@ Three whole members run in the simulator. Clients are next to their member and c
 time, so all that exceeds the limit is waiting. The times are virtual, and the same on any machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Sequence

@@ -6,8 +6,6 @@ the same for every server. Prints one JSON object: the operations and latencies 
 period, and the generator's own CPU use.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -3,8 +3,6 @@
 The arguments are flags of ``serve``: ``python -m benchmarks.store.memory --memory-budget 1G``.
 """
 
-from __future__ import annotations
-
 import argparse
 import resource
 import socket

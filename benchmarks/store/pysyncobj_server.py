@@ -7,8 +7,6 @@ command waits for the next tenth of a second). PySyncObj has no linearizable rea
 through its log.
 """
 
-from __future__ import annotations
-
 import argparse
 import socket
 from contextlib import suppress

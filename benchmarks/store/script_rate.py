@@ -4,8 +4,6 @@ Clients call a rate limiter in a closed loop: at the leader of three nodes, at a
 one Redis that makes each write durable before it replies. Others take and release redis-py's lock.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import statistics

@@ -5,8 +5,6 @@ a machine that dies, since it closes no connection. A trial's result is the long
 two writes that succeed. etcd runs with the same election timeouts.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -3,8 +3,6 @@
 The manual must be readable from a file, without a network. Links that a reader follows are fine.
 """
 
-from __future__ import annotations
-
 import re
 
 from sphinx.application import Sphinx

@@ -1,7 +1,5 @@
 """The client for code without asyncio."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Concatenate

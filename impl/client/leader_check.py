@@ -4,8 +4,6 @@ A machine that dies closes no connection, and its silence looks like a slow comm
 attempt is late, a second connection asks another node who leads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -7,8 +7,6 @@
 A waiter watches the one before it, so a release wakes only the first.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ The node is silent on that connection until the command ends. So the kernel prob
 as far as the next proxy, and further connections probe the node itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing, contextmanager

@@ -3,8 +3,6 @@
 Freeing millions of objects at once would stall the event loop, so a thread does it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import platform
 import time

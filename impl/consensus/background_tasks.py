@@ -1,7 +1,5 @@
 """Background work whose failure must neither end the process nor go unnoticed."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

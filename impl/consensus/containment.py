@@ -4,8 +4,6 @@ The node answers its clients while it applies entries. An exception there would 
 state machine, and stop the node.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

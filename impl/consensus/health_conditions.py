@@ -1,7 +1,5 @@
 """The type and the kinds of health conditions. ``health.monitor`` keeps a node's list."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 SILENT = "silent"

@@ -6,8 +6,6 @@ several in flight, and names with each the oldest that it still awaits; older re
 ``spec/driver/sessions.py`` decides whether a request is executed or answered from the table.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import assert_never

@@ -5,8 +5,6 @@ therefore carries the settings that it names as data, and the front end that cat
 A running member writes to its log and to its peers by itself, so it is given the ``Spelling``.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

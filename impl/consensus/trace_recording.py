@@ -5,8 +5,6 @@ event follows with a summary of the resulting state. ``model_check.raft.replay``
 Client data is replaced by 16-bit checksums, unless ``with_values`` is set.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -1,7 +1,5 @@
 """Blocking work beside the event loop, which is done even if the system refuses a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

@@ -5,8 +5,6 @@ or use a message that is sent only if the steps are taken in another order. So e
 its steps of the counterexample in any order, and any other step that leads to one of their states.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from model_check.attempts.reduced import small_search

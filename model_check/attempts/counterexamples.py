@@ -1,7 +1,5 @@
 """Keep the counterexamples that the attempts of a check find, so that no limit discards one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from model_check.attempts.confirmation import confirmed_in

@@ -1,7 +1,5 @@
 """What the caller of ``check`` has asked for, and what the result therefore covers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Restrict a model to the steps near a finding, so that a small search can confirm it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 from copy import copy
 from functools import partial

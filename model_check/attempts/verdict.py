@@ -1,7 +1,5 @@
 """How one search has ended, and the ``Result`` that reports it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

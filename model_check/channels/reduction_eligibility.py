@@ -1,7 +1,5 @@
 """Decide whether a model needs the search without reductions, and say why."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 from model_check.channels.deadlock import checks_deadlock

@@ -1,7 +1,5 @@
 """``--list-properties``: the names that ``--property`` takes, each with its sentence."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from textwrap import fill
 

@@ -6,8 +6,6 @@ every input that its form gets, so its steps are checked like all others; ``soun
 them. docs/internals/reductions.md has the theorem.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Take the steps of a model, and reject the values that a search cannot store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from types import GeneratorType

@@ -1,7 +1,5 @@
 """The loop of every search: expand a chunk of states, check its states and steps, repeat."""
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict

@@ -5,8 +5,6 @@ with several orders, each call of the model is repeated with its sets reversed. 
 one, it is also repeated with each member as the first. Earlier calls had no such set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import suppress
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Evaluate the steps of a model, with every value interned. All searches use this table."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Suggest what a misspelt name was meant to be."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from difflib import get_close_matches
 

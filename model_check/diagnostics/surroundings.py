@@ -4,8 +4,6 @@ A search evaluates each step once, and in no order of any run. So what one step 
 reach steps of other runs, and is refused. What the code compares with ``is`` must stay itself.
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 from collections.abc import Hashable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Parse a command line, and report a mistake in it as one line."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterable
 from dataclasses import field, fields

@@ -1,7 +1,5 @@
 """The logs of all processes side by side, at a few stages of a run, as in Figure 8 of the paper."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

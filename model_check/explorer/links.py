@@ -5,8 +5,6 @@ link to a user's model has its flags as ``model``, and its initial state as ``se
 are only compared: a link never chooses which code is loaded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The runs that the explorer has played, so that a query plays only its new lines."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Read the steps of a trace file, in any format that ``--trace`` writes, or of a scenario file."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Check goals and liveness properties on the graph of a search without reductions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from model_check.liveness import goals_unreduced

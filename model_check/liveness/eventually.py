@@ -4,8 +4,6 @@ The verdict "holds" would be vacuous where no fair run exists. So it is given on
 reachable state can be extended to a fair run (machine closure; Abadi and Lamport, 1991).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import chain

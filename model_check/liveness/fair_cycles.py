@@ -1,7 +1,5 @@
 """Search a region of the state graph for fair cycles, and construct one. See ``fair_scc.c``."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple

@@ -4,8 +4,6 @@ That is its cause, and three things that the cause alone does not show: whether 
 which of its messages a full channel drops, and which messages their receivers reject.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The tuples from which a goal is checked: all that a search has reached, with processes down."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

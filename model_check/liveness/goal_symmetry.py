@@ -1,7 +1,5 @@
 """Verify that a goal has the same progress values in all renamings of a tuple of process states."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from model_check.core.arrays import Words, distinct

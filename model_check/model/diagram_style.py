@@ -1,7 +1,5 @@
 """How a model describes its processes to the diagrams."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -5,8 +5,6 @@ of a method. The checker works with a guarded view of the model. The model's own
 model itself, and are not affected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial, update_wrapper

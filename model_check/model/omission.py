@@ -1,7 +1,5 @@
 """Something that a check leaves out. Its result lists each one: see ``reporting.scope``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal, get_args
 

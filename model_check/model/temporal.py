@@ -1,7 +1,5 @@
 """Properties of whole runs: goals that must stay possible, and liveness under fairness."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -6,8 +6,6 @@ time is shared, so the whole cluster is one process. The monotonic clocks read r
 shows as a smaller offset. No leader takes the time from the wall clocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import combinations, permutations

@@ -3,8 +3,6 @@
 No search and no verdict depends on the answer. Without git, no edit is known.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

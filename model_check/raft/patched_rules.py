@@ -4,8 +4,6 @@ The copies import each other, and share their classes with ``spec``. An edit tha
 not run is refused, since a check of the original rules would then pass for a check of the edit.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect

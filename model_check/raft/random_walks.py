@@ -3,8 +3,6 @@
 The walks share no code with the proof. They can refute an invariant, and never show that it holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from itertools import product

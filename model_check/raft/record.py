@@ -4,8 +4,6 @@ Each record says that an argument which no program checks still covers some code
 only by its name.
 """
 
-from __future__ import annotations
-
 import argparse
 
 from model_check.raft.model import forgotten_fields

@@ -1,7 +1,5 @@
 """The exit codes, and the rule by which every command decides whether a check has passed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 EXIT_OK = 0

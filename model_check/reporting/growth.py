@@ -1,7 +1,5 @@
 """Name the counter or collection that keeps a long search from ending."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice

@@ -5,8 +5,6 @@ derived: they are those of the model for which no verdict exists. So a layer tha
 cannot forget to say so.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Call a function periodically in the main thread, in the middle of whatever runs there."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The steps of a trace, violations, and the text that describes a step."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypeGuard

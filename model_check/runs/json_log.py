@@ -11,8 +11,6 @@ Each line is a JSON object about one step of one process. Every key is optional:
 Several runs may match an incomplete log. Each is followed for as long as it matches.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """Compare the JSON values of a log with the values of a model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from enum import Enum
 from typing import Any

@@ -1,7 +1,5 @@
 """Replay the steps of a run, and shrink a run that violates a property."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

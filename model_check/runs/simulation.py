@@ -5,8 +5,6 @@ no reductions and no visited set, so a pass shows only that these walks found no
 violating walk is shrunk until no single step can be removed.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

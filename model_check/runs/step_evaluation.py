@@ -3,8 +3,6 @@
 Here a property is checked in one state or step, by its definition. The compiled search must agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import zip_longest

@@ -4,8 +4,6 @@ Parent pointers yield a sequence of tuples, each in canonical form. A depth-firs
 model follows them. So every step of a counterexample is one that the model has really taken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

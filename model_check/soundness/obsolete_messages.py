@@ -12,8 +12,6 @@ dropped and those sent later included:
 * all this commutes with renaming.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

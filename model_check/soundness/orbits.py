@@ -8,8 +8,6 @@ A function sees only a *view* of each process state. States whose renamings all 
 form a class, and a renaming maps classes to classes. So the first of each class stands in for all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import chain
 

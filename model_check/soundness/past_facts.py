@@ -7,8 +7,6 @@ For every state s that a process p ever had, and every fact f ever recorded, if 
 * all this commutes with renaming.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import permutations
 

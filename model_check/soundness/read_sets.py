@@ -9,8 +9,6 @@ dataclass with slots) reveals only that record's class. The function gets copies
 because Python compares an object with itself, such as a constant or a cached key, without reading.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, is_dataclass

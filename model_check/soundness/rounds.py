@@ -4,8 +4,6 @@ The round of a step is that of the process state after it. Under these condition
 one of a higher round, so any run can be sorted; docs/internals/reductions.md has the theorem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 

@@ -4,8 +4,6 @@ Each must have the effect of its representative, or none, and the same verdicts 
 properties. ``read_sets`` lets one delivery stand for all that must have the same result.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, partial

@@ -5,15 +5,13 @@ frozen form. The view of a state is made of the fields that the predicates are s
 most states need no evaluation of their own.
 """
 
-from __future__ import annotations
-
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Any
 
 import numpy as np
 
-from model_check.core.arrays import Words, distinct
+from model_check.core.arrays import Indices, Objects, Words, distinct
 from model_check.core.invariants import PropertyChecker
 from model_check.core.quantifiers import Combinations
 from model_check.core.reductions import FROZEN_FORMS, SideConditionFailure
@@ -33,18 +31,18 @@ class StatePropertyCheck:
         self._transitions, self._poll = transitions, poll
         self.processes = transitions.processes
         self.tokens_of, self.values_of = transitions.tokens_of, transitions.values_of
-        self._copies: list[Any] = []
+        self._copies = Objects([])
 
-    def states_of(self, numbers: Iterable[int]) -> list[Any]:
+    def states_of(self, numbers: Indices) -> list[Any]:
         self._poll()
-        return [*map(self._copies.__getitem__, numbers)]
+        return self._copies.take(numbers)
 
     def failures(self, checker: PropertyChecker) -> Iterator[SideConditionFailure]:
         """Yield a failure for each group of properties in which a verdict differs."""
         values = self._transitions.state_orbits.values
         with ReadSets(is_recording=self._transitions.model.compares_by_content) as read_sets:
             states = read_sets.group(LEFT, range(len(values)), values).members
-            self._copies = [state.value for state in states]
+            self._copies = Objects([state.value for state in states])
             values_in = cache(lambda field: np.array([s.fields.get(field, -1) for s in states]))
             for group, tallies in checker.groups:
                 for one in filter(None, [group, group.relation]):

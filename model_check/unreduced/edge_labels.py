@@ -1,7 +1,5 @@
 """The labels of the edges of the state graph, and the memoised steps of single processes."""
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The kernel asks once for the steps of each component and buffer. This module com
 model, including their effect on the messages in flight.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterable, Sequence
 from itertools import batched, product

@@ -6,8 +6,6 @@ part of each state, and all states are explored (``graph``). The search is bread
 first violation found has a shortest counterexample.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ The memory takes the last position. The steps of a thread are therefore cached b
 the memory, independently of the other threads.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

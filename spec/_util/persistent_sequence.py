@@ -7,8 +7,6 @@ the list of chunks when the tail is full. ``Entries`` and tuples with the same i
 have the same hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any, Generic, TypeVar, overload

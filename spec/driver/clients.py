@@ -10,8 +10,6 @@ The driver of a server responds to its clients. If a response must wait, until a
 or a follower has applied enough for a read, the message arrives later: no function here waits.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from spec._util.fast_replace import replace

@@ -14,8 +14,6 @@ exception is ``from_wall_clocks``.
 the server's monotonic clock.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from spec.state import Index, Term

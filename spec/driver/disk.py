@@ -6,8 +6,6 @@ the writes that are not durable yet, oldest first, with the messages that wait f
 the server, the tests and simulated disks use the same functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import reduce

@@ -14,8 +14,6 @@ forwarded writes that it has not appended yet. For the second, a follower forwar
 leader that it has heard: once it has an entry of its own term, that is no leader of an earlier one.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from spec.log import last_index, last_term, term_at

@@ -4,8 +4,6 @@ A follower sends its request to all peers of its configuration. But no entry nam
 of a cluster, so until they change, a learner has no peers. It knows only who sends it entries.
 """
 
-from __future__ import annotations
-
 from spec.events import Effects, Event, ReadRequest
 from spec.messages import ReadIndexRequest
 from spec.state import Follower, Server

@@ -10,8 +10,6 @@ the smallest machine that uses it: it counts the commands that take effect, and 
 command in progress at a time.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Container, Iterable
 from dataclasses import dataclass

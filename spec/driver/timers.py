@@ -3,8 +3,6 @@
 The time bounds are proved with these, and the server derives its own limits from them.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 from spec.extensions.check_quorum import MAX_MISSED

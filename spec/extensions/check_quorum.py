@@ -4,8 +4,6 @@ A leader that no quorum responds to steps down. So its followers can protect it 
 candidates without ever keeping a cut-off leader in office (D4.2.3).
 """
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from spec._util.fast_replace import replace

@@ -4,8 +4,6 @@ With ``streaming`` a leader sends entries only when its driver asks for them. Th
 batches and windows; any choice is safe.
 """
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from spec._util.fast_replace import replace

@@ -4,8 +4,6 @@ Heartbeats start the rounds from which a lease comes. ``spec.events.LeaseTimeout
 assumption about clocks. Leases are in no profile.
 """
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from spec._util.fast_replace import replace

@@ -4,8 +4,6 @@ It then counts itself only for entries that are durable, up to ``durable_index``
 ``spec.driver.disk`` says which messages must wait for which writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import assert_never
 

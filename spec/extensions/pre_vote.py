@@ -4,8 +4,6 @@ There is no pre-candidate role: a server that hears no leader counts pre-votes i
 pre-vote changes the state of no other server.
 """
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from spec._util.fast_replace import replace

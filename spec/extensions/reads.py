@@ -14,8 +14,6 @@ machine responds once it has applied that index, on the leader or on the followe
 needs no clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import assert_never
 

@@ -4,8 +4,6 @@ New servers first catch up as non-voting members. Then the leader appends C_old,
 that is committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import assert_never
 

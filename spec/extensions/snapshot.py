@@ -4,8 +4,6 @@ The paper sends a snapshot in chunks; here it is one value, and the transport de
 it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from spec._util.fast_replace import replace

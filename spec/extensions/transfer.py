@@ -1,7 +1,5 @@
 """Leadership transfer (D3.10): a leader brings another server up to date, and lets it take over."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from spec._util.fast_replace import replace

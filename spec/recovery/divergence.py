@@ -7,8 +7,6 @@ Raft rules divergence out, but a stale copy of a data directory can vote again. 
   the consistency check of AppendEntries accepts them. The ``Opening`` of the term shows this.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import NamedTuple, assert_never
 from zlib import crc32

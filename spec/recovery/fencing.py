@@ -14,8 +14,6 @@ ready.
 A fenced node does not campaign, vote, acknowledge or serve: its driver gives its server no events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum

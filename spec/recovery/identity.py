@@ -19,8 +19,6 @@ Directories of releases 0.1 to 0.3, and those that 0.4 restored, have no cluster
 use their member numbers, and the cluster gets an ID when all its voters have an incarnation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Set
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """An error in a model gives one line with the method and its location, not a crash."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import dataclass

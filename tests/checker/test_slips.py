@@ -3,8 +3,6 @@
 Each case begins with a model or a trace that violates a property, and makes one plausible mistake.
 """
 
-from __future__ import annotations
-
 import builtins
 import json
 import re

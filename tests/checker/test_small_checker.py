@@ -1,7 +1,5 @@
 """The small reference checker and the full checker agree."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures for scenarios on simulated servers, and a shared cluster of three real nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

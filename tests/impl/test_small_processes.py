@@ -1,7 +1,5 @@
 """Real processes of ``impl.small`` keep their data when they are killed, and survive bad input."""
 
-from __future__ import annotations
-
 import sqlite3
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Figure 8 is not among them: it needs the model checker.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

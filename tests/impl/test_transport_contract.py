@@ -3,8 +3,6 @@
 Each case runs on all three loops. Where the real ones differ, the simulator acts as the stricter.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """``python -m tests.mutants [NAME ...]``: check that each mutant is killed by its test."""
 
-from __future__ import annotations
-
 import sys
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Run the stateful tests on each bug. Exit with 1 unless most of the seeds find each one."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -4,8 +4,6 @@ The machine "store" runs those of ``python -m impl.testing --seed SEED``, and "o
 cluster's. The machine "library" is ``LibraryMachine``. EXAMPLES counts seeds.
 """
 
-from __future__ import annotations
-
 import os
 import pkgutil
 import signal

@@ -4,8 +4,6 @@ Its arguments are those of ``embedded_member``. Its wall clock is an hour ahead 
 the data directories has a file ``an hour later``.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import time

@@ -4,8 +4,6 @@ Earlier releases run this module too, so it imports only ``checked_raft``. The a
 its fields, commands and values: to pin more, write a new class.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import dataclass, field, fields
 from datetime import UTC, date, datetime, time, timedelta, timezone

@@ -6,8 +6,6 @@ application is ``catalogue``, or the commit of a release for its programs in ``c
 the input.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ A few samples suffice, because each is also encoded with every part changed in t
 depends on the place of each field, on its default, and on whether that default is written.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 from copy import replace

@@ -3,8 +3,6 @@
 ``test_formats.py`` fails if a class has no sample, or if no sample gives a field a value.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The interfaces of a running cluster: Redis commands, HTTP routes, metrics and raftctl output."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Its arguments are those of ``embedded_member``. It prints the value of each line of its input.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections import Counter

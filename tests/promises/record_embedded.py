@@ -15,8 +15,6 @@ Since 0.12, the folder ``roster`` has the directories of one member whose object
 ``stopped``        the same after a graceful stop, which takes a snapshot
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -4,8 +4,6 @@ Its arguments are those of ``embedded_member``. It prints the value of each line
 else the error with which it has stopped.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from dataclasses import dataclass, field

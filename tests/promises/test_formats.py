@@ -1,7 +1,5 @@
 """The digest of a format changes whenever its bytes do, and its samples leave nothing out."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from dataclasses import is_dataclass

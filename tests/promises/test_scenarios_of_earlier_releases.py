@@ -1,7 +1,5 @@
 """A run that the explorer of an earlier release has saved opens with its steps and its faults."""
 
-from __future__ import annotations
-
 from model_check.cli.raft.selection import begin_run
 from model_check.explorer.page_data import Explorer
 from model_check.explorer.scenarios import Scenario

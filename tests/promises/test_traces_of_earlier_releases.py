@@ -1,7 +1,5 @@
 """A trace in a released format of ``check-trace`` keeps its verdict."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """All provers take their flags, write their JSON and choose their exit code in one way."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The cached functions of z3 give what z3's own do, and only while a proof runs."""
 
-from __future__ import annotations
-
 import gc
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """History files, and a client that watches keys."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ The soak test runs in a new namespace too, which has no route out. It is the cli
 router between the nodes. Each namespace ends with its processes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What the soak test needs of the network between its nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol

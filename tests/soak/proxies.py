@@ -1,7 +1,5 @@
 """A network on loopback, whose peer traffic goes through proxies in this process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Collection

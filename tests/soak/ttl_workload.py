@@ -1,7 +1,5 @@
 """Keys with a TTL, which must expire on time despite node and clock faults."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Clients that vanish at any byte of any kind of command, and one that behaves well beside them."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

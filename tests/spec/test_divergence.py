@@ -1,7 +1,5 @@
 """The summaries of ``spec.recovery.divergence`` agree with a comparison of whole logs."""
 
-from __future__ import annotations
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 

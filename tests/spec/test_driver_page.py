@@ -1,7 +1,5 @@
 """A driver that does only what docs/raft/driving.md says makes progress when messages are lost."""
 
-from __future__ import annotations
-
 import random
 import re
 

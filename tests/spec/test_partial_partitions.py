@@ -3,8 +3,6 @@
 The checker lets any timer fire at any moment, so it cannot see a timer that is always reset.
 """
 
-from __future__ import annotations
-
 import heapq
 from dataclasses import replace
 from itertools import compress, count, permutations, product

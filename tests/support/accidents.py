@@ -1,7 +1,5 @@
 """Accidents of a healed cluster that take a long repair, which must lose nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Extract the tar archives that the tests keep or make."""
 
-from __future__ import annotations
-
 import tarfile
 from functools import cache
 from pathlib import Path

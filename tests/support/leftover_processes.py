@@ -1,7 +1,5 @@
 """Find the processes that tests have started and not ended. It needs the ``/proc`` of Linux."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

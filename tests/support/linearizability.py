@@ -5,8 +5,6 @@ of operations quickly if every written value ends with a comma and contains no o
 result then shows which writes have happened.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence

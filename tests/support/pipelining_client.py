@@ -1,7 +1,5 @@
 """A client that pipelines writes, transactions, scripts and reads, and checks their order."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing, suppress
 from itertools import count, islice

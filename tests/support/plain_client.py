@@ -1,7 +1,5 @@
 """A client that sends one command at a time, and says whether it has taken effect."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from random import Random

@@ -4,8 +4,6 @@ Requests go straight to a server's Raft node. Messages and disk writes take exac
 messages can be lost, which TCP does only together with a connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 from unittest.mock import patch

@@ -3,8 +3,6 @@
 A ``variant`` is the seed of a fault's details.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from random import Random
 

@@ -4,8 +4,6 @@ Usage: ``python -m tests.support.server_that_dies_when_joint MARKER serve ...``.
 the file MARKER, after which no other dies.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Run ``raftctl``, but raise an exception instead of sending the reply "fail"."""
 
-from __future__ import annotations
-
 from impl.__main__ import main
 from impl.store.redis.execution import pipeline
 from impl.store.redis.replies import encode

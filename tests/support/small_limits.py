@@ -1,7 +1,5 @@
 """Shrink the limits of the key-value store."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

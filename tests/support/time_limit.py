@@ -1,7 +1,5 @@
 """End a test that hangs, and show where each of its threads is."""
 
-from __future__ import annotations
-
 import faulthandler
 import os
 

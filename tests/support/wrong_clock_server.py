@@ -3,8 +3,6 @@
 python -m tests.support.wrong_clock_server 3600 serve ...
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -13,8 +13,6 @@ no length in it is trusted beyond the file's size, and it is loaded into a scrat
 before anything is created from it (``impl/consensus/backup/restore.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

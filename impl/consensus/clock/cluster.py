@@ -15,8 +15,6 @@ then stay right although the clock never jumps. Without a skew, a single member 
 clock forward.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import ceil, exp, inf
 from statistics import median_low

@@ -1,7 +1,5 @@
 """Reads the small files that settings name, and says why one is not what it should be."""
 
-from __future__ import annotations
-
 import ssl
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path

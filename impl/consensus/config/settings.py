@@ -3,8 +3,6 @@
 A front end collects the text of each setting, and may add settings of its own in a subclass.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable, Sequence
 from dataclasses import MISSING, Field, dataclass, field, fields

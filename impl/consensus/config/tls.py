@@ -6,8 +6,6 @@ ends of a connection between members check that URI. Host names are not checked 
 member is identified by its number, wherever it runs.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import ssl

@@ -3,8 +3,6 @@
 Each parser raises ``ConfigError``, whose message does not name the setting.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Health checks: each function reports the conditions of one part of a node, with their remedy."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 No text advises emptying a directory unless a quorum serves without it: it may hold the last copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from impl.consensus.health.monitored import Monitored

@@ -5,8 +5,6 @@ a condition, yield a ``Problem`` from a function in ``checks``, or append a sour
 ``Monitor.sources`` if only one front end has it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain

@@ -1,7 +1,5 @@
 """What the health checks read."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from impl.consensus.config.settings import Settings

@@ -1,7 +1,5 @@
 """The status of a member. A front end may add fields of its own in a subclass."""
 
-from __future__ import annotations
-
 import importlib.metadata
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """Collects the ``Status`` of a member from its parts."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from impl.consensus.config.address import Address

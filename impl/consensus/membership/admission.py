@@ -6,8 +6,6 @@ which has the sender's introduction and evidence. This module gives the offers t
 connection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import starmap
 

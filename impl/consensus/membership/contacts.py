@@ -4,8 +4,6 @@ The address book and the settings keep removed members. A node stops dialling th
 machines can serve another cluster.
 """
 
-from __future__ import annotations
-
 from impl.consensus.config.address import Address
 from impl.consensus.config.settings import Settings
 from impl.consensus.membership.address_book import AddressBook

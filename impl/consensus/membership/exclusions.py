@@ -1,7 +1,5 @@
 """Why a connected peer takes no part, in the words that operators read."""
 
-from __future__ import annotations
-
 from impl.consensus.transport.wire import Offer
 from spec.recovery.fencing import Cause, Evidence, why_ignored
 from spec.recovery.identity import Introduction, exchanges_messages, is_foreign, member_of

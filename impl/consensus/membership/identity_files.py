@@ -5,8 +5,6 @@ place and are rarely fsynced: older marks only detect less, and never raise a fa
 summary of the compacted entries cannot be collected again, so the identity's file has it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Which cluster a node's settings allow it to join or to create; see ``spec.recovery.identity``."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass

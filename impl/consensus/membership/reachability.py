@@ -1,7 +1,5 @@
 """Which members a node can reach, and why it cannot reach the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Protocol
 

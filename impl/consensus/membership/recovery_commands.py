@@ -4,8 +4,6 @@ No node can tell a new cluster from one that lost its disks, a lost partner from
 intended rollback from an accident. Each function raises ``Refusal`` unless it succeeds.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from typing import Any

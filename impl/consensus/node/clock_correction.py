@@ -4,8 +4,6 @@ One log entry changes the state machine's skew. The log's time does not change, 
 early, even if those wall clocks are wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

@@ -4,8 +4,6 @@ Every entry carries the commit index. Among near members that are kept busy, an 
 almost double the work of a write, so there a commit waits briefly for the next entry.
 """
 
-from __future__ import annotations
-
 from asyncio import TimerHandle
 from collections.abc import Callable
 from dataclasses import dataclass

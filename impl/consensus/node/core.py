@@ -1,7 +1,5 @@
 """A node's Raft state, and the only place where ``spec.raft.step`` is called on it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from impl.consensus.node.requests.pending import NotDone

@@ -1,7 +1,5 @@
 """What a node reads of its state machine, beyond the methods that users implement."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Protocol
 

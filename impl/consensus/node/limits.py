@@ -1,7 +1,5 @@
 """Bounds of a node's queues, messages and log."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from impl.consensus.node.snapshots.compaction import CompactionLimits

@@ -4,8 +4,6 @@ Each ``Persist...`` effect has a number. A message that must not leave before a 
 waits together with the number of that write.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

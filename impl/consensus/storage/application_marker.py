@@ -4,8 +4,6 @@ The file ``application`` names the kind for an embedded member. A server's direc
 file, nor does that of a ``Replica`` which has only run with release 0.3 or earlier.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from impl.consensus.storage.files import (

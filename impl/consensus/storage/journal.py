@@ -29,8 +29,6 @@ preallocated and then overwritten, because a write that extends a file also pays
 system's journal.
 """
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Iterator, Sequence

@@ -6,8 +6,6 @@ name, fsynced, and renamed to its digest. A referenced file is therefore complet
 detects corruption. A file is removed once the reference that replaces it is durable.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import suppress

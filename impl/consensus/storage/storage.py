@@ -8,8 +8,6 @@ write interrupted by a crash is rolled back. ``lock`` holds a process ID once a 
 deleted store is detected.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The threads that write a node's log and its snapshot files."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

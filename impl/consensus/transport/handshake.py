@@ -12,8 +12,6 @@ A member that begins otherwise, or whose release is too old, is *outdated*. It i
 that it sends is ignored. Its connections stay open, or it would open them again at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 

@@ -3,8 +3,6 @@
 It travels as the response to a request that is never made.
 """
 
-from __future__ import annotations
-
 from impl.consensus.transport.wire import PEER, ForwardFailed, LinkMessage
 
 MAX_PADDING_BYTES = 4 << 20

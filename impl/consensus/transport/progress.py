@@ -8,8 +8,6 @@ A long message holds up all that is sent after it, heartbeats included. So its r
 * Whether it arrives fast enough to excuse the missing heartbeats (``node.leadership.timers``).
 """
 
-from __future__ import annotations
-
 from math import inf
 
 RECEIPT_BYTES, RECEIPT_S = 4 << 10, 0.02

@@ -1,7 +1,5 @@
 """Resolves host names, so that a slow name server blocks neither a connection nor an exit."""
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import socket

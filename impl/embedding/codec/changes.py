@@ -5,8 +5,6 @@ or refuses it. So a type may gain or lose an enum member, an alternative, or a f
 default: decoding fails for data that uses what the reader lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -5,8 +5,6 @@ takes its own object of that name. A name is bare if the value's class or the mo
 it, and otherwise ``MODULE PATH``.
 """
 
-from __future__ import annotations
-
 import builtins
 import sys
 from collections.abc import Iterable, Iterator, Mapping

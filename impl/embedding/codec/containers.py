@@ -1,7 +1,5 @@
 """The codecs of lists, dicts and tuples."""
 
-from __future__ import annotations
-
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any

@@ -8,8 +8,6 @@ A *place* is a part of the value at an earlier place: a field by its name, or an
 position, which is negative for the key of a dict. Place 0 is the object itself.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

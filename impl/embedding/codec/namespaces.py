@@ -1,7 +1,5 @@
 """Find the user's classes and objects by their names, and the names of objects."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

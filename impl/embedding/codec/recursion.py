@@ -1,7 +1,5 @@
 """Make the depth of a value independent of how much of Python's stack a caller has used."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

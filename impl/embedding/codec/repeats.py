@@ -9,8 +9,6 @@ Where no reference is possible, the bytes of the first copy are repeated. A tree
 exponentially thus meets its limit at once.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

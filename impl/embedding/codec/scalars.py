@@ -1,7 +1,5 @@
 """The codecs of values without parts: numbers, strings, times, enums and literals."""
 
-from __future__ import annotations
-
 import reprlib
 from collections.abc import Callable, Sequence
 from contextlib import suppress

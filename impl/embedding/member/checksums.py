@@ -9,8 +9,6 @@ members decide.
 The last checksum on which a majority agreed is stored; see ``replay_check``.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -7,8 +7,6 @@ Releases before 0.6 used the context of the member's own thread. That applies to
 until a member has announced its settings.
 """
 
-from __future__ import annotations
-
 import decimal
 import sys
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Otherwise a worker of ``multiprocessing`` that outlives the member would prevent
 would hide its end from its peers.
 """
 
-from __future__ import annotations
-
 import os
 from weakref import WeakSet
 

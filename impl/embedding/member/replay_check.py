@@ -7,8 +7,6 @@ first run gave. Neither is fsynced: losing one only skips a comparison.
 ``results``   the checksum of the results since the last check, up to the last call
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ A command that never returns, or for which the kernel kills the process, can log
 the same after a restart, and then this file tells the operator which entry to skip.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Iterator

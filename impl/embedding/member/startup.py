@@ -1,7 +1,5 @@
 """Choose the member number and the data directory of a process, and wait for its predecessor."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ A leader executes one request at a time, the oldest first. What it decides ends 
 outcome is logged in that term or not at all, and the next leader decides again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The library's own replicated state: leases, code versions and membership requests."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import takewhile

@@ -5,8 +5,6 @@ which calls run, or which session ends: the session table records only *that* a 
 replies are kept here, where members may differ in what they have dropped.
 """
 
-from __future__ import annotations
-
 from impl.consensus.sessions import Sessions
 
 MAX_KEPT_BYTES = 16 << 20

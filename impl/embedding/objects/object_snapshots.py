@@ -3,8 +3,6 @@
 The map ends with the ``identities``. Snapshots of 0.11 and earlier lack those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from typing import Any
 

@@ -8,8 +8,6 @@ A member of that release would give commands another time, so the lag grows only
 and from then on such a peer is refused.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from impl.consensus.clock.cluster import LONGEST_STEP_MS

@@ -1,7 +1,5 @@
 """``python -m impl bench``: a closed-loop load generator that measures throughput and latency."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

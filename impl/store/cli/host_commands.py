@@ -1,7 +1,5 @@
 """The commands that run on a node's host: serve, config check, cluster up and dev-certs."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

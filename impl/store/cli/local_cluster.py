@@ -1,7 +1,5 @@
 """``cluster up``: a cluster of real processes on this machine."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

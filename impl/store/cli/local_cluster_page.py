@@ -4,8 +4,6 @@ It listens on the loopback address. Requests from other sites are rejected by th
 ``Host`` headers.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Callable, Mapping

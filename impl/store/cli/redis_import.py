@@ -4,8 +4,6 @@ Every command used here is idempotent, so it is retried until it is answered. A 
 only if it differs from the cluster's, which keeps the last run before the cutover short.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -4,8 +4,6 @@ A client address is only a place to ask. Several members may advertise the same 
 member may take that of a removed one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """``dev-certs``: generates a CA and certificates for trying TLS on the local machine."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 import os

@@ -1,7 +1,5 @@
 """Divides the memory of a server among its keys, its log, its history and its clients."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

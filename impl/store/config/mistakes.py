@@ -1,7 +1,5 @@
 """Finds the settings of a server that are well-formed, but probably not what the operator meant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 from math import ceil

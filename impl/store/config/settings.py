@@ -1,7 +1,5 @@
 """The settings of a server: those of a member, and those of the store and its ports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal

@@ -5,8 +5,6 @@ Flags override the environment, which overrides the file, which overrides the de
 "..."`` in the file. A name that is not a setting is an error, which suggests the nearest one.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 import unicodedata

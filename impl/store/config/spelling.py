@@ -1,7 +1,5 @@
 """How the messages of a server name settings and commands: as the flags of ``raftctl``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from impl.consensus.spelling import Spelling

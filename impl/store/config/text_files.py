@@ -1,7 +1,5 @@
 """Reads the configuration file and the password file, and says why one cannot be used."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from impl.consensus.config.address import ConfigError

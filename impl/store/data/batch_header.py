@@ -4,8 +4,6 @@ The leader may stop anywhere in such a batch, and log ``POSTPONE`` in place of e
 command. The client's node then submits these again. No header enters the log.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from impl.machine import CONDITIONAL, Failure

@@ -3,8 +3,6 @@
 An APPEND of ten bytes, or an EXPIRE, copies the whole value.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -5,8 +5,6 @@ query reads a clock to decide whether a key exists. A key's revision is that of 
 WATCH compares revisions.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property, partial

@@ -9,8 +9,6 @@ grow the data is within the quota. One that does must begin within it, and may e
 value. Adding a TTL does not count as growth, since it is a way to free memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from math import inf

@@ -3,8 +3,6 @@
 So every node, on whatever hardware, gets the digits that Redis gets on x86.
 """
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 

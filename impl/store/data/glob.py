@@ -1,7 +1,5 @@
 """Redis' glob patterns: ``*``, ``?``, ``[a-z]``, ``[^a]``, and a backslash to escape them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The limits of a key-value store."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from impl.consensus.sessions import IDLE_MS, MAX_RESULT_BYTES, MAX_SESSIONS

@@ -5,8 +5,6 @@ dry runs, batching, cache tracking and the flags in ``COMMAND`` follow from that
 safe for any operation. A released operation never changes its arguments or its behaviour.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum, auto

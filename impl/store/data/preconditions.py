@@ -17,8 +17,6 @@ The leader looks for the key in the recent changes, and in a dry run of the entr
 a deadline would expire early, or at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -4,8 +4,6 @@ Every command that changes something gets the next *revision*. Recent changes ar
 that a watcher can resume from its position on any node.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A copy of the session table, whose cost does not depend on the number of sessions."""
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Iterator
 from itertools import chain, filterfalse, islice

@@ -1,7 +1,5 @@
 """The readiness check behind ``/readyz``."""
 
-from __future__ import annotations
-
 from impl.consensus.health.status import Status
 
 

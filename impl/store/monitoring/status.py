@@ -1,7 +1,5 @@
 """The status of a server, for the command line, the HTTP port and the metrics."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Mapping
 from dataclasses import dataclass, field

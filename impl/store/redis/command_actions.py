@@ -8,8 +8,6 @@ A connection executes several actions at once; see ``impl.store.redis.execution.
 It takes the ``command`` or ``query`` of an action only when all earlier batches have been answered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import cast, final

@@ -5,8 +5,6 @@ that tune only Redis' internals are remembered, since libraries set them. Any ot
 only the value that describes this store, so that no program relies on an effect which it lacks.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

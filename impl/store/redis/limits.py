@@ -1,7 +1,5 @@
 """The limits of the client port. A command's cost is about its size; see ``fair_scheduling``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from impl.store.data.database import MAX_VALUE_BYTES

@@ -8,8 +8,6 @@ by ``ExactParser``.
 An oversized command is read to its end and dropped. Its client gets an error and can continue.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Iterator
 from itertools import chain

@@ -1,7 +1,5 @@
 """MULTI to EXEC: the commands of a transaction are collected here, and sent as one log entry."""
 
-from __future__ import annotations
-
 from impl.machine import Failure
 from impl.store.redis.command_actions import Step
 from impl.store.redis.commands.data import Command, Convert, Operation, Refused

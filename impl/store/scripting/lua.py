@@ -6,8 +6,6 @@ function such as ``string.find``, or survive its crash.
 ``sandbox.lua`` sets up a script's environment; ``libraries.lua`` has cjson and the other libraries.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import signal

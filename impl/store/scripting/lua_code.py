@@ -5,8 +5,6 @@ because the callee is a C function, so errors report the calling line. Here the 
 Lua, so tail calls are rewritten as ordinary calls. The only other effect is a deeper stack.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import lru_cache
 from io import BytesIO

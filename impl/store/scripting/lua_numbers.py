@@ -1,7 +1,5 @@
 """Conversions of Lua numbers, which are all floats, to text, bytes and 32-bit integers."""
 
-from __future__ import annotations
-
 import math
 import struct
 from collections.abc import Callable

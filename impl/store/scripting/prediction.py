@@ -5,8 +5,6 @@ script that has met a limit changes nothing, so it does not matter how far it ha
 Nor does a later script that has seen its changes: the node ignores that run, and asks for another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

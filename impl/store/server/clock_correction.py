@@ -1,7 +1,5 @@
 """The store's skew, by which ``TIME`` and Unix times follow the wall clocks in both directions."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from impl.consensus.node.node import Node

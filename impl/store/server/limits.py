@@ -1,7 +1,5 @@
 """All limits of a server's queues, buffers and tables, as one value."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from impl.consensus.backup.snapshot_download import PIECE_BYTES

@@ -1,7 +1,5 @@
 """Save and restore data directories of the key-value store, with ``backup.restore``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

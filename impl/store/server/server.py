@@ -1,7 +1,5 @@
 """The server process: a Raft member, the key-value store, the Redis port and the HTTP port."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -1,7 +1,5 @@
 """What must hold whatever an operator does with copies. Each check raises AssertionError."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations
 

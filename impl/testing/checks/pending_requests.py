@@ -4,8 +4,6 @@ A request that was pending during the election may fail, but it must end about a
 one succeeds. So the check needs no bound on the election, or on the speed of the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import closing, suppress

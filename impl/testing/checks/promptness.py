@@ -4,8 +4,6 @@ Timers repair most lost wake-ups and dropped messages, so such a bug shows only 
 as a needless error.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import closing

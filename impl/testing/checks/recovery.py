@@ -1,7 +1,5 @@
 """Checks of the nodes that must pass once all faults have healed. Each raises AssertionError."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator, Sequence

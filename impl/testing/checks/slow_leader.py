@@ -1,7 +1,5 @@
 """Check that clients are served although the leader's links are too narrow for their load."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from math import inf

@@ -3,8 +3,6 @@
 A fault is an asynchronous generator: it starts the fault, yields a description, and heals it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator

@@ -5,8 +5,6 @@ The n-th call from one place in the product fails with a chance in proportion to
 frequent one, and no list says which matter.
 """
 
-from __future__ import annotations
-
 import builtins
 import fcntl
 import io

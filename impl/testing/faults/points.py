@@ -7,8 +7,6 @@ often as the thousand heartbeats around it, and needs no list of the places that
 use 1/n², and so wait for a kind that has hardly occurred.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Wrong programs at either end of a simulated connection between peers. Nodes must drop them."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

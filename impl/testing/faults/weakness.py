@@ -4,8 +4,6 @@ An interrupted operation may leave state behind in its process. A crash would cl
 faults all keep the memory of a process. ``second_use`` then makes such state show.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from impl.testing.faults.catalog import Nemesis

@@ -12,8 +12,6 @@ the latest between its request and its reply. Then:
 Two operations may explain the same change, so the search keeps every assignment that still fits.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Set
 from dataclasses import replace

@@ -4,8 +4,6 @@ A single command runs on a scratch store, so a new one needs nothing here; ``tes
 those with Redis. What the manual promises of transactions, scripts and limits is written here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """What a client asks of the store, and the record of what became of it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from enum import Enum, auto

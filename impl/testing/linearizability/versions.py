@@ -1,7 +1,5 @@
 """The versions of the store: its state after each command of the committed log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import starmap

@@ -3,8 +3,6 @@
 Their watchers and caches learn of a change only then.
 """
 
-from __future__ import annotations
-
 from impl.testing.simulator.nodes import Node
 from spec.events import Send
 from spec.log import last_index

@@ -1,7 +1,5 @@
 """Check that a node frees the disk space of all that a snapshot has replaced."""
 
-from __future__ import annotations
-
 import shutil
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Open a simulation with the monitors that apply to any cluster, whatever a test does with it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Check that a leader begins a change of members only while enough of them run to complete it."""
 
-from __future__ import annotations
-
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node
 from spec.properties.base import Step

@@ -1,7 +1,5 @@
 """Check the contracts of the messages that the rules of Raft do not know."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

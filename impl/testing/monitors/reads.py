@@ -1,7 +1,5 @@
 """Check what the read theorem assumes of the driver (D6.4)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from impl.consensus.node.requests.pending import Answer, Done, Outcome

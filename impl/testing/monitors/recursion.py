@@ -4,8 +4,6 @@ A real stack overflows only with hundreds of clients. Here it has room for two c
 function whenever the node schedules or sends something, which recursions over data never do.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Check that what a call or a read has returned does not change later."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from impl.embedding.codec.comparison import difference

@@ -1,7 +1,5 @@
 """A user's object without a cluster: the fast form of its tests, and their reference."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any

@@ -3,8 +3,6 @@
 Comparing the nodes with each other is not enough: after a restart, all have made the same mistake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from impl.consensus.membership.address_book import WithAddresses

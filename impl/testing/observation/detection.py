@@ -1,7 +1,5 @@
 """Recognise situations in the steps and messages of nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from impl.consensus.transport.wire import FetchSnapshot, ForwardApplied, ForwardFailed, PeerMessage

@@ -3,8 +3,6 @@
 A request that returns is done.
 """
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from enum import Enum
 from typing import NamedTuple

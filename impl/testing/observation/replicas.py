@@ -1,7 +1,5 @@
 """Compare state machines, attribute by attribute."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
 

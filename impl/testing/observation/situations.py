@@ -1,7 +1,5 @@
 """The situations that bugs need. A test that never reaches one says nothing about its code."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Observe the calls of one object's method, without changing the class or what the method does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What has happened in an example: the situations that it has reached, and a failure's report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import groupby
 

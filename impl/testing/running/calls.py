@@ -1,7 +1,5 @@
 """The calls of a state machine's rules as objects, and the source of a test that makes them."""
 
-from __future__ import annotations
-
 import ast
 import sys
 import textwrap

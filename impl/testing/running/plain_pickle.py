@@ -3,8 +3,6 @@
 The values are those that the library accepts as arguments, and some more of the standard library.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Repeat the steps of a Hypothesis state machine, as a printed test does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Delta debugging: reduce a failing example to the steps and choices that the failure needs."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import time

@@ -1,7 +1,5 @@
 """Interrupt ``impl.client`` just after it has sent requests, and check what they leave behind."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing
 from random import Random

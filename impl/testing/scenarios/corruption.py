@@ -1,7 +1,5 @@
 """Corrupt the files of a node, which must refuse them, repair them, or have lost nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

@@ -4,8 +4,6 @@ A follower keeps state about such an exchange. That the state is left behind sho
 leader takes over, and the cluster moves on before the first one could finish the exchange.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ loss, and would let an empty duplicate replace the member. So these two exchange
 evidence freely, but their Raft messages are checked and then dropped. A stranger is not restrained.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Callable

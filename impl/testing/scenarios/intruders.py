@@ -1,7 +1,5 @@
 """Programs that are no members, and that must not disturb those that are."""
 
-from __future__ import annotations
-
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.faults import stray_connections
 from impl.testing.scenarios import impostors, members

@@ -1,7 +1,5 @@
 """Work that goes on in the background while the steps of a stateful test follow each other."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Encrypted records would differ from run to run, and would test only OpenSSL.
 """
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from datetime import UTC, datetime

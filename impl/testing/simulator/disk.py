@@ -1,7 +1,5 @@
 """The disk of one machine: its latency, and whether it hangs, is full or fails."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ After a failed fsync, the pages that it should have written are marked clean. Re
 them from the page cache, but no later fsync writes them unless they are modified again.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import mmap

@@ -1,7 +1,5 @@
 """A listening socket, which acts as the stricter of the servers of asyncio and uvloop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from ssl import SSLContext

@@ -1,7 +1,5 @@
 """The log lines of all nodes, with their machine and virtual time."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from dataclasses import dataclass

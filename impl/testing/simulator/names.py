@@ -1,7 +1,5 @@
 """A simulated name server, whose answers may be stale, slow or missing."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from dataclasses import dataclass

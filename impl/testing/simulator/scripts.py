@@ -1,7 +1,5 @@
 """A worker for Lua scripts that takes virtual time, and checks what a script has predicted."""
 
-from __future__ import annotations
-
 import asyncio
 
 from impl.store.redis.scripts.calls import Calls

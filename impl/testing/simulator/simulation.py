@@ -1,7 +1,5 @@
 """Set up one simulation in this process, and restore the process afterwards."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import io

@@ -1,7 +1,5 @@
 """Limits that are so small that a few dozen requests reach them, drawn for each example."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from random import Random

@@ -1,7 +1,5 @@
 """Run simulated jobs on the real threads of a node, one at a time, so that a run stays the same."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from concurrent.futures import Executor, Future

@@ -1,7 +1,5 @@
 """``impl.client``, which retries at any node until it knows the outcome of a request."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """A client that follows changes with ``XREAD``, and resumes at any node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Order the import path, so that a model file such as ``queue.py`` shadows no standard module."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Load a user's model by file and name, and instantiate it with the given settings."""
 
-from __future__ import annotations
-
 import inspect
 import shlex
 from annotationlib import Format

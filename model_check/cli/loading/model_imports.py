@@ -4,8 +4,6 @@ Python treats a file that is loaded by its path and the same file imported by na
 ``isinstance`` would then compare against a different class of the same name.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import sys

@@ -1,7 +1,5 @@
 """Parse ``--set NAME=VALUE``. A value is read as the type of the value that it replaces."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """``python -m model_check prove --states``: evaluate the lemmas in states of ``spec``."""
 
-from __future__ import annotations
-
 import time
 
 from model_check.raft.bounds.flags import parse_setup

@@ -1,7 +1,5 @@
 """``python -m model_check prove --sessions``: prove that each request is executed at most once."""
 
-from __future__ import annotations
-
 import time
 
 from model_check.cli.prove.flags import Options

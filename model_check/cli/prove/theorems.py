@@ -1,7 +1,5 @@
 """The verdicts on the theorems of ``prove --timing`` and ``prove --sessions``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from textwrap import fill, indent

@@ -1,7 +1,5 @@
 """``python -m model_check prove --timing``: prove time bounds of the rules."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``--scenario NAME``: select a scenario of the explorer, or draw it with ``--trace``."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from pathlib import Path

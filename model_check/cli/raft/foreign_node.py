@@ -1,7 +1,5 @@
 """``--node``: select another Raft as the model, and present its check."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import closing, redirect_stdout

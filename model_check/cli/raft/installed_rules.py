@@ -1,7 +1,5 @@
 """Notice that an installed checker runs in a clone, whose rules it does not import."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import spec

@@ -1,7 +1,5 @@
 """``python -m model_check test-node``: run ``raft_machine`` on a node, without writing a test."""
 
-from __future__ import annotations
-
 import logging
 import secrets
 from collections.abc import Sequence

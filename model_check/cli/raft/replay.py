@@ -1,7 +1,5 @@
 """``python -m model_check replay`` without ``--model``: the steps that real nodes recorded."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from model_check.cli.report import StatusLine, replay_verdict

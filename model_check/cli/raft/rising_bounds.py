@@ -1,7 +1,5 @@
 """The default search of ``--node``: ever larger bounds, within a budget that no clock decides."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from math import inf

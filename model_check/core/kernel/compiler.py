@@ -5,8 +5,6 @@ contents, so an outdated library is never loaded. Compiling needs a C compiler o
 ``ziglang``, but not Python's headers.
 """
 
-from __future__ import annotations
-
 import hashlib
 import importlib.util
 import os

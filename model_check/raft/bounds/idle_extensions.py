@@ -1,7 +1,5 @@
 """The extensions that a search has switched on, but of which its bounds allow nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from model_check.model import Omission

@@ -1,7 +1,5 @@
 """Compare the quorums of ``spec.quorum`` with majorities, which are what Raft uses."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import combinations, product
 

@@ -1,7 +1,5 @@
 """Live nodes on a network that a test controls. Each event is checked, and kept for a timeline."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Single events at random seldom commit anything. So in each step one node begins 
 group, and all other messages are delayed. Each run has its own rates, so some lack a whole fault.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

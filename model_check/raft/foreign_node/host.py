@@ -1,7 +1,5 @@
 """The events of one node, and its disk. Nothing else calls a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

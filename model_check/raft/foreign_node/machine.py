@@ -1,7 +1,5 @@
 """A Hypothesis state machine that runs another Raft under faults, and shrinks what fails."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Another Raft as a model: its bounds, the hints that shorten a search, and what must be seen."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from dataclasses import dataclass

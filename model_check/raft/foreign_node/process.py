@@ -1,7 +1,5 @@
 """The process of a program that answers each line with one line. It never outlives this one."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

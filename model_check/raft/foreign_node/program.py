@@ -4,8 +4,6 @@ A process cannot be copied. So a saved node is the requests since its start, whi
 its ``fingerprint`` says which of those lists lead to the same state.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

@@ -1,7 +1,5 @@
 """What a node of another Raft offers, so that it can be tested and model-checked."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 

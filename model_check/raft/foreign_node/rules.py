@@ -1,7 +1,5 @@
 """What is right: the facts that a step records, and the properties that both tools check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The steps of nodes in a search: restore a node, give it one event, and save it again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import redirect_stdout
 from functools import lru_cache, partial

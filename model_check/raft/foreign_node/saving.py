@@ -4,8 +4,6 @@
 object is taken apart as ``pickle`` does it, though, so ``__getstate__`` and ``__reduce__`` apply.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Shorten a failed run: replay it without some of its events, and keep it if it fails alike."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Read what a node's ``state()`` reports, as a server of ``spec``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """States and facts in the terms of a node's author, for counterexamples."""
 
-from __future__ import annotations
-
 from model_check.raft.foreign_node.host import Answer, Message, Read
 from model_check.raft.foreign_node.states import Machine, NodeState, id_of
 from model_check.raft.model import diagram_style

@@ -1,7 +1,5 @@
 """A node with asyncio, for ``raft_machine``: its clock moves only when a timer is to expire."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Mapping

@@ -10,8 +10,6 @@ if it does only this with each holder:
 All else may read them: ``==``, a hash, ``replace``, a list of servers, or code without source.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 from collections.abc import Callable, Collection, Iterator

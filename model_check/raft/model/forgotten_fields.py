@@ -6,8 +6,6 @@ reductions suit them all the same. ``forgotten_fields.txt`` has their digests. R
 with ``python -m model_check.raft.record reductions`` only once the argument covers the new code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields
 from functools import cache

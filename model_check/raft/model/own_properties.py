@@ -3,8 +3,6 @@
 Most of Raft's own need an extension or larger bounds, so no single search applies them all.
 """
 
-from __future__ import annotations
-
 from model_check.raft.proof.symbolic.coverage import reviewed
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS

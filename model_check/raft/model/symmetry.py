@@ -1,7 +1,5 @@
 """Permute the process IDs in any value of ``spec``, guided by its types, for symmetry reduction."""
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass

@@ -1,7 +1,5 @@
 """Format Raft values for traces and tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import MISSING, fields, is_dataclass
 from typing import Any

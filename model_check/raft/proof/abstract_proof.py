@@ -1,7 +1,5 @@
 """All obligations of the abstract protocol, by theory: what ``prove`` proves without flags."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import chain
 

@@ -6,8 +6,6 @@ within that domain while its successor violates the lemma, so it refutes the obl
 model the obligation stays unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields
 from itertools import product

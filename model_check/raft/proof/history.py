@@ -3,8 +3,6 @@
 They assume the lemmas of the theory ``whole``, which hold in every reachable state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache

@@ -4,8 +4,6 @@ By default z3 takes SIGINT for itself and answers "unknown", as it does at a lim
 Python would handle the signal only after the query. So a query runs in a thread of its own.
 """
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import signal

@@ -5,8 +5,6 @@ from z3 terms. Equality, order, ``+`` and ``-`` are Python's own operators, whic
 Quantifiers inside formulas are bounded, so that Python can evaluate them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any

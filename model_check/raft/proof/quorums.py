@@ -8,8 +8,6 @@ As in ``lemmas``, each statement is written once. ``Venn`` turns it into a formu
 evaluate it on concrete sets, to compare ``is_quorum`` with ``spec.quorum``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial

@@ -7,8 +7,6 @@ than being obsolete, because a representative may become obsolete, and be droppe
 messages that it represents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

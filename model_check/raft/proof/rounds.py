@@ -5,8 +5,6 @@ and its representative have the same effect. An input is a message, or an action
 docs/internals/reductions.md has the theorems.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

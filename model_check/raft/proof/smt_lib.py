@@ -1,7 +1,5 @@
 """Write queries as SMT-LIB scripts, and give such scripts to cvc5."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any

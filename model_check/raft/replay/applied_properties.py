@@ -1,7 +1,5 @@
 """Call the properties along a recorded run, and note which have applied."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from mmap import mmap
 

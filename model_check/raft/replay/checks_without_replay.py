@@ -4,8 +4,6 @@ This is all that can be checked for nodes that followed other rules. It uses the
 received, and the term, commit index and log length that they recorded after each event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from impl.consensus.trace_recording import Beginning, Happened

@@ -3,8 +3,6 @@
 A step is checked only against the commits at the log indices that it changed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Check batches of steps in forked processes while the replay continues."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

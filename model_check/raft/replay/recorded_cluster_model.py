@@ -1,7 +1,5 @@
 """A recorded cluster as a model, so that its run can be drawn and continued in the explorer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

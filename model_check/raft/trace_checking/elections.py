@@ -4,8 +4,6 @@ One line may stand for several steps, and a trace may omit votes. So each rule t
 the lines that is most in the implementation's favour.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Set
 from typing import cast

@@ -1,7 +1,5 @@
 """Follow the nodes of a trace through their lines, as values of ``spec.state``."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, NamedTuple, cast
 

@@ -1,7 +1,5 @@
 """Choose the lines of a trace that the rules of one node are called with (``--rules``)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from model_check.raft.trace_checking.comparisons import Comparison, Observation, change_of_log

@@ -1,7 +1,5 @@
 """Channels with guarantees, such as FIFO order: the search explores exactly their behaviours."""
 
-from __future__ import annotations
-
 import builtins
 import dataclasses
 import itertools

@@ -1,7 +1,5 @@
 """Properties of in-flight messages and of all facts, and refinement between models."""
 
-from __future__ import annotations
-
 import pytest
 
 from examples.filter_lock import Filter

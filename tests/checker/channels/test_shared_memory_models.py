@@ -1,7 +1,5 @@
 """Shared-memory threads reach the same states as one process that holds them all."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check import AnyState, ModelError, Property, Shared, Threads, check

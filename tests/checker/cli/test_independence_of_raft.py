@@ -1,7 +1,5 @@
 """A command that is given a user's model loads nothing of Raft."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """``--set`` values are parsed correctly or rejected, and output works in any encoding."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

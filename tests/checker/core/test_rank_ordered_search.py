@@ -1,7 +1,5 @@
 """A rank-ordered search finds what breadth-first search finds, possibly by longer paths."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check.checker import check

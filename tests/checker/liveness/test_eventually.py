@@ -1,7 +1,5 @@
 """Liveness of well-known protocols."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The meaning of fairness and of the temporal operators, and what a liveness result says."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Goal checking reports a dead end exactly when one exists, with a shortest trace."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Liveness of random models: against a reference, against SPIN, and against ``Goal``."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

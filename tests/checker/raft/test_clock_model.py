@@ -1,7 +1,5 @@
 """The rules of the cluster clock keep their promise, and each mutant of them breaks it."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

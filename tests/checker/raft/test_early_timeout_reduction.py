@@ -1,7 +1,5 @@
 """The early-timeout reduction misses no violation and reports no spurious one."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

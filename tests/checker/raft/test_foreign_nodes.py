@@ -1,7 +1,5 @@
 """Another Raft with five methods: under ``raft_machine``, and as the model of ``--node``."""
 
-from __future__ import annotations
-
 import pickle
 import runpy
 import time

@@ -1,7 +1,5 @@
 """``--with lost-disk``: its scenarios and its flags. ``test_mutants`` kills its mutants."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from inspect import getmembers, isfunction

@@ -1,7 +1,5 @@
 """Raft's server properties ignore processes that are not servers."""
 
-from __future__ import annotations
-
 from inspect import signature
 
 import pytest

@@ -4,8 +4,6 @@ Each edit adds an effect that neither changes the server nor sends anything. So 
 property can notice it, and the conditions on states and messages do not give it away.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """``check-trace`` reads what crashes and other languages leave in a file."""
 
-from __future__ import annotations
-
 import gzip
 
 import pytest

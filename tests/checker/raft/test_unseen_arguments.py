@@ -1,7 +1,5 @@
 """No reduction hides from a new property what a random walk without reductions shows it."""
 
-from __future__ import annotations
-
 import random
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """A long search names the counter or the collection that keeps it from ending."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A property is reported to hold only after an exhaustive search that found no violation."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check

@@ -1,7 +1,5 @@
 """Trace validation of a program's log against its model (`replay --model`)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Searches, simulations and saved traces support steps with several outcomes or none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``simulate``: random walks, repeatable by their seed, whose counterexamples are minimised."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check.cli.command_line import main

@@ -1,7 +1,5 @@
 """A distributed search gives the same result as a local one, even if shards are killed."""
 
-from __future__ import annotations
-
 import os
 import signal
 from functools import partial

@@ -1,7 +1,5 @@
 """A hint that is true of all properties must neither hide a witness nor invent one."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Model, Outcome, Witness, check

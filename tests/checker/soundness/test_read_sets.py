@@ -1,7 +1,5 @@
 """Evaluating one pair of arguments for each case gives the results of evaluating every pair."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import functools

@@ -4,8 +4,6 @@ Each model here has one false hint. Its violation is missed unless that hint is 
 other check can mask the one under test.
 """
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """A wrong ``rank`` or ``AnyState(part=...)`` is reported, and never changes a verdict silently."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check import AllWhere, AnyState, Model, ModelError, Outcome, Property, Reductions, check

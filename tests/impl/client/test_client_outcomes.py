@@ -3,8 +3,6 @@
 Time and the network are simulated, so thousands of histories take seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from itertools import count, product

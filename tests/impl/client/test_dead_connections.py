@@ -1,7 +1,5 @@
 """Clients give up a connection that a firewall or a proxy has dropped in silence."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing, closing, suppress
 

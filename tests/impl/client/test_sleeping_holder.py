@@ -1,7 +1,5 @@
 """A lease ends while its holder's machine sleeps, although the event loop's clock stands still."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

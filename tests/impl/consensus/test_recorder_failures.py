@@ -1,7 +1,5 @@
 """The recorder outlives failed calls of six kinds. Its thread does not run in the simulator."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import io

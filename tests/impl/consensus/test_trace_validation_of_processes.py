@@ -1,7 +1,5 @@
 """Recordings of real nodes pass trace validation when members join or lose their disks."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 

@@ -1,7 +1,5 @@
 """Every call of the operating system can fail in the simulator, and a node outlives each."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import errno

@@ -1,7 +1,5 @@
 """Shrunk examples in which a check has blamed the product for what its manual allows."""
 
-from __future__ import annotations
-
 import pytest
 
 from impl.testing.replaying import replay

@@ -1,7 +1,5 @@
 """The faults of the simulator, and how they are reported."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The generator of commands keeps to the kinds of client that an example has drawn."""
 
-from __future__ import annotations
-
 from random import Random
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Each request of the library has the outcome that it reports, whichever fault interrupts it."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

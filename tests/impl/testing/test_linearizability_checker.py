@@ -1,7 +1,5 @@
 """The linearizability checker: known cases, and an oracle that tries every order."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """What is saved of a failure can be loaded, and loading runs no code of the database's choice."""
 
-from __future__ import annotations
-
 import enum
 import os
 import pickle

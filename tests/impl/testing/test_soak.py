@@ -1,7 +1,5 @@
 """The soak test finds bugs, and saves its histories for other tools to read."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

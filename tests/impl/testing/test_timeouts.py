@@ -1,7 +1,5 @@
 """The monitor of deadlines reports a stranded request, and none that a fault explains."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Properties of single functions of ``spec``, proved for all numbers by symbolic execution."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

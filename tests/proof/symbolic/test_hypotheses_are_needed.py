@@ -1,7 +1,5 @@
 """Every hypothesis about a server or an event is needed by the proof."""
 
-from __future__ import annotations
-
 import pytest
 import z3
 

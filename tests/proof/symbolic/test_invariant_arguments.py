@@ -1,7 +1,5 @@
 """Real runs satisfy what the proof assumes of the arguments of an invariant."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import fields, is_dataclass
 from itertools import product

@@ -1,7 +1,5 @@
 """Message exchanges lead to a leader and a committed log, and need each property they cite."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """A refutation shows a step that is really wrong, and says what is at stake."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """Random functions in and around the subset: the symbolic paths include every run of Python."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.proof.random_rules import random_rule

@@ -1,7 +1,5 @@
 """What an invariant may use beyond the subset of the rules agrees with Python, or is refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from model_check.raft.proof.symbolic.invariants.translation import MORE_BUILTINS

@@ -1,7 +1,5 @@
 """Every line of the rules lies on a symbolic path that is also replayed with concrete values."""
 
-from __future__ import annotations
-
 import dis
 import linecache
 import random

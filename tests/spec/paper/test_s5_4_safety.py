@@ -1,7 +1,5 @@
 """§5.4 Safety: the election restriction, and commitment of entries of older terms."""
 
-from __future__ import annotations
-
 import pytest
 
 from spec.events import PersistTermAndVote, Send

@@ -1,7 +1,5 @@
 """Run ``--variant`` as a user would: in a copy of the tree with edited rules."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Nodes with five methods: the example with typical bugs, and the same Raft in other styles."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict, deque

@@ -4,8 +4,6 @@ A process forgets its ``vote`` when it enters a later round. The steps and verdi
 generators that are seeded with what they read.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from random import Random

@@ -6,8 +6,6 @@ that symmetry reduction has something to permute. The hints for the reductions a
 rules, and are wrong on purpose in some models.
 """
 
-from __future__ import annotations
-
 from dataclasses import MISSING, dataclass, field, fields, replace
 from functools import cached_property, partial
 from itertools import permutations, product

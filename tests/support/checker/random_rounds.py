@@ -4,8 +4,6 @@ A state is (round, phase), and a message (round, kind). The steps are drawn when
 needed, from a generator that is seeded with their arguments.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

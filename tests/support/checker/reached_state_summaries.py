@@ -1,7 +1,5 @@
 """Summaries of the states that a search reached, comparable across reductions."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from typing import Any

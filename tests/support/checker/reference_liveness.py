@@ -4,8 +4,6 @@ A run is described by the *events* that occur in it infinitely often. Instead of
 as the checker does, this tries every set of events that a run may avoid.
 """
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from model_check import AllMessages, Sent, StepGroup, Threads

@@ -5,8 +5,6 @@ process cached, because hashing them repeatedly takes longer than everything els
 the same number only if their ``repr`` is equal too, since 1, 1.0 and True compare equal.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from functools import cached_property
 from itertools import permutations

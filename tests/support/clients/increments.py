@@ -1,7 +1,5 @@
 """The increments of redis-py, with the timeout that the manual asks for."""
 
-from __future__ import annotations
-
 import json
 import sys
 

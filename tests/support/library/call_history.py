@@ -5,8 +5,6 @@ has returned must be one of these runs, between its start and its end, and with 
 Each other run needs a call whose outcome is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -7,8 +7,6 @@ The faults, the points and the weakness are the store's. Its injector is not use
 Redis clients and an operator.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compare what the library replicates beside a user's object. No checksum covers it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from impl.embedding.objects.dataclass_state_machine import ObjectMachine

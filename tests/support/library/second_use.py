@@ -3,8 +3,6 @@
 ``impl.testing.scenarios.second_use`` does the same for the store, and says why.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,14 +1,12 @@
 """Write an invariant, try its proof, and collect the arguments that the checker would give it."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from functools import cache
 from itertools import combinations_with_replacement, count
 from unittest.mock import patch
 
-from impl.testing.checks.properties import cases
+from impl.testing.monitors.properties import cases
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.properties import of_steps, server_in
 from model_check.raft.model.raft_model import RaftModel

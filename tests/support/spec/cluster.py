@@ -4,8 +4,6 @@ The property evaluator reads only signatures and knows no individual property. I
 shares no code with ``model_check``, so that each can expose a bug in the other.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Find in the source of ``spec`` the code of a property, and the definitions that it refers to."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from dataclasses import dataclass

@@ -18,8 +18,6 @@ A blank line ends a block; ``#`` begins a comment.
     remember c / back to c      save the state, or return to it
 """
 
-from __future__ import annotations
-
 import re
 from typing import assert_never
 

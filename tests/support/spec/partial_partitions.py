@@ -1,7 +1,5 @@
 """Networks in which only some links work. A link is a pair of a sender and a receiver."""
 
-from __future__ import annotations
-
 from itertools import combinations, compress, permutations, product
 
 

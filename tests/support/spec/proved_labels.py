@@ -3,8 +3,6 @@
 ``make labels`` records them with ``--write``, and ``make prove`` fails if one is not earned.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -4,8 +4,6 @@ An entry is applied without yielding: a server that adds 100,000 keys is unrespo
 That must not look like a failure, or one client's command could depose the leader.
 """
 
-from __future__ import annotations
-
 from impl.consensus.clock.local import LoopClock
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Leader, Server

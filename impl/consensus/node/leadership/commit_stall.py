@@ -6,8 +6,6 @@ should then transfer leadership, but only to a member that does reach such a quo
 election would need the same disk, and would end the reads that this leader still serves.
 """
 
-from __future__ import annotations
-
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.io_interfaces import Network
 from spec.log import first_of_term, last_index

@@ -1,7 +1,5 @@
 """Chooses when a leader should transfer leadership, and to which member (D3.10)."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Container

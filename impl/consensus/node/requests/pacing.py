@@ -9,8 +9,6 @@ network, which batches can share, and *service time* on disks and CPUs, which th
   Otherwise the clients would split into groups, each of which waits while another is served.
 """
 
-from __future__ import annotations
-
 from asyncio import TimerHandle
 from collections.abc import Callable
 

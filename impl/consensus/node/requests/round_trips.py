@@ -1,7 +1,5 @@
 """Measures how much of a request's round is spent on the network."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from impl.consensus.node.core import RaftCore

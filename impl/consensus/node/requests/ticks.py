@@ -1,7 +1,5 @@
 """Ticks: empty entries that advance the time of the log, so that keys expire."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from impl.consensus.clock.cluster import ClusterClock

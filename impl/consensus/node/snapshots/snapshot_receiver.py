@@ -8,8 +8,6 @@ The leader may take a newer snapshot during a transfer. The older one is still u
 entries follow it, so the transfer continues as long as the sender has the file.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Callable

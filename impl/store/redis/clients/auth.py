@@ -3,8 +3,6 @@
 AUTH, HELLO, CLIENT SETNAME and CLIENT SETINFO reply as in Redis.
 """
 
-from __future__ import annotations
-
 import hmac
 from itertools import count, islice
 

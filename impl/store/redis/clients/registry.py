@@ -1,7 +1,5 @@
 """The registry of a node's clients: CLIENT LIST, KILL, PAUSE and UNBLOCK."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 

@@ -7,8 +7,6 @@ that is partitioned or was removed reports that the master is down, so clients a
 Clients that subscribe to ``+switch-master`` are notified when the leader changes.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The COMMAND command, by which client libraries and redis-cli inspect the command table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any

@@ -3,8 +3,6 @@
 Clients send most of them when they connect or inspect the server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from math import inf
 from time import time

@@ -6,8 +6,6 @@ determines a command's arity, the positions of its keys, which options can be co
 hints that redis-cli shows.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterator, Sequence

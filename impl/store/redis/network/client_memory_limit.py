@@ -4,8 +4,6 @@ A connection that holds little is not counted. When the others exceed the limit,
 most is closed, as Redis does with ``maxmemory-clients``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

@@ -5,8 +5,6 @@ connection would keep as much memory as its largest command and reply. Here, uns
 the TCP transport, which frees them and applies backpressure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Callable, Iterator

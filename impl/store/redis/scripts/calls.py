@@ -1,7 +1,5 @@
 """Executes the commands of one script on its copy of the store, within the script's limits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import islice, takewhile

@@ -1,7 +1,5 @@
 """The messages between a node and the process that interprets its scripts (``scripting.lua``)."""
 
-from __future__ import annotations
-
 import hashlib
 
 import msgspec

@@ -1,7 +1,5 @@
 """The options of CLIENT TRACKING, which ``impl.store.redis.watching.tracker`` follows."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from impl.store.redis.commands.data import Refused, number

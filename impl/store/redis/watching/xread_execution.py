@@ -1,7 +1,5 @@
 """Execution of XREAD, which is scheduled fairly among clients and may block until a change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ Safety does not depend on the paper's other conditions, for example that only a 
 acknowledgements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

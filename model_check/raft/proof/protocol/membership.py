@@ -10,8 +10,6 @@ once that is committed. So each entry is *governed* by one configuration. Its va
 history, the entries that introduced this configuration and the previous one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

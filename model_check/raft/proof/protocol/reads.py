@@ -6,8 +6,6 @@ and a quorum of its configuration has confirmed that term since the round began.
 record the counts, elections and terms at the start of each read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -5,8 +5,6 @@ state after those entries. InstallSnapshot is a request that carries the log fro
 to an index that the leader has committed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Self

@@ -9,8 +9,6 @@ History variables serve only the proof and never disable an action. A guard name
 fixes the history that a request or a value carries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Self

@@ -1,7 +1,5 @@
 """The theories: the actions, axioms and lemmas that make up each proof."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cache, wraps

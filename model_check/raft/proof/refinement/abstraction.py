@@ -8,8 +8,6 @@ The abstract protocol keeps compacted entries, but a server does not. They are u
 tracks the true entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Any

@@ -5,8 +5,6 @@ a wrong action fails a guard or produces a different state. It runs on both conc
 (``refinement``) and symbolic ones (``symbolic``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any

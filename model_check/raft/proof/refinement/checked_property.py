@@ -1,7 +1,5 @@
 """Refinement as a property that a search checks."""
 
-from __future__ import annotations
-
 from model_check.model import AnyStep, Property
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.properties import of_steps

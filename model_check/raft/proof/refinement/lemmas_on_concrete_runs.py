@@ -7,8 +7,6 @@ lemma and consequence must hold for all values of its variables. This is simple 
 bounds are explored exhaustively and larger ones by random walks.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections import Counter

@@ -5,8 +5,6 @@ request joins a round only when the round begins (``same_reads``), so the theore
 extends to requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ A table that refuses every request also executes each at most once. The symbolic
 the two apart, because it allows more than the real one: the length of a dict is any number there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ These are assignments to attributes and items, the operations of ``table``, and 
 length. A loop is proved by induction: one arbitrary iteration must keep ``table.only_forgets``.
 """
 
-from __future__ import annotations
-
 import ast
 from collections import OrderedDict
 from collections.abc import Callable

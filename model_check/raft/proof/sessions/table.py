@@ -4,8 +4,6 @@ It tracks one arbitrary request exactly. Whatever else is read from it is arbitr
 the real result is always among the choices. All other operations raise ``Unsupported``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """All theorems about time, the proof that one leads to the next, and what they all assume."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from z3 import And

@@ -4,8 +4,6 @@ It needs nothing of elections, so it has a small system of its own. What it assu
 is in ``follower_step`` and ``leader_step``, and ``refinement`` proves both of ``spec.raft.step``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ This is ``spec.raft.step`` with the server's options, seen without its log. The 
 of this rule, and ``refinement`` proves that every step of ``spec`` follows it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum

@@ -4,8 +4,6 @@ The executor, its subset of Python and its gaps are those of ``prove --code``. O
 differ, and more helper rules are executed, since their contracts say nothing about timers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations

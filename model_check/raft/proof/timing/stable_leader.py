@@ -4,8 +4,6 @@ The followers in the quorum hear a heartbeat before they forget the leader, so t
 pre-vote, and nobody starts an election. Their responses arrive before check-quorum gives up.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import z3

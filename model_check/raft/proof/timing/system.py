@@ -4,8 +4,6 @@ An upper bound on a delay is a guard of the action in which time passes, and a l
 guard of the delayed action. All durations are in real time, so they include the drift of clocks.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A time bound is a safety property: "something happens by time x" is the invarian
 the runs in which it has not happened yet.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """The theorem that no server can hold back another's election timer for ever."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import z3

@@ -1,7 +1,5 @@
 """Unit tests of individual health checks. The simulation tests cover them in combination."""
 
-from __future__ import annotations
-
 import errno
 import os
 import time
@@ -55,7 +53,7 @@ def member(
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         admission=SimpleNamespace(
             exclusions={},
-            identity_keeper=SimpleNamespace(storage_error=""),
+            keeper=SimpleNamespace(storage_error=""),
             identity=FOUNDER.identity,
             introduction=FOUNDER,
             introductions={},

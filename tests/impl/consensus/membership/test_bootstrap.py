@@ -1,7 +1,5 @@
 """With default settings, no second cluster forms, and a node that waits says for whom."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

@@ -1,7 +1,5 @@
 """Replication flow control in isolation, as any driver of the rules may use it."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from impl.consensus.node.flow_control import FlowControl

@@ -1,7 +1,5 @@
 """A failed read, or a lack of file descriptors, leaves no node stuck and blames no file."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

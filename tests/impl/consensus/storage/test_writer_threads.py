@@ -1,7 +1,5 @@
 """The disk thread reports a batch as durable only after it has been written."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

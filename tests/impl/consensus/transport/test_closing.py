@@ -1,7 +1,5 @@
 """No connection outlives its member, wherever the member's close interrupts it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Members connect although a name server is slow or down, or one address of a name is dead."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

@@ -1,7 +1,5 @@
 """TLS: a certificate must come from the right CA and must also name the member."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import shutil

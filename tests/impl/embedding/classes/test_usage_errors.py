@@ -1,7 +1,5 @@
 """Mistakes in a user's class are reported at startup, or by the first command in a simulation."""
 
-from __future__ import annotations
-
 import asyncio
 import builtins
 import logging

@@ -1,7 +1,5 @@
 """Strategies for types, each with a strategy for its values."""
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Sequence
 from dataclasses import field, fields, is_dataclass, make_dataclass

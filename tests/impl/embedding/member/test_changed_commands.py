@@ -1,7 +1,5 @@
 """A graceful stop leaves nothing to replay, and a replay that differs stops the member."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

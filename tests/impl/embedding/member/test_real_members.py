@@ -1,7 +1,5 @@
 """Members on real sockets and threads: misuse, the blocking API, backups, and whole programs."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """Replicating a user-defined object: the same value in every process, and after a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import shutil

@@ -1,7 +1,5 @@
 """An error in waking a waiter is no error of the replicated object."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

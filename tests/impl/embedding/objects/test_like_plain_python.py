@@ -5,8 +5,6 @@ object: its values, their classes, and which of them are one object. After a res
 not imported yet, and a time zone has other rules.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import struct
 import sys

@@ -1,7 +1,5 @@
 """``now()`` follows the wall clocks forward and never goes back; locks keep the log's time."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """An outage costs no more than its requests, and a change of members reports what has happened."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """``bench`` against a node that is slow to respond."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

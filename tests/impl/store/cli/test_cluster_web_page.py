@@ -1,7 +1,5 @@
 """The cluster's web page shows every node, and only that page can inject faults."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from http.client import HTTPConnection

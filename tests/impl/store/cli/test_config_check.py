@@ -1,7 +1,5 @@
 """``config check`` warns about settings that are accepted but unwise."""
 
-from __future__ import annotations
-
 import pytest
 from click.testing import CliRunner
 

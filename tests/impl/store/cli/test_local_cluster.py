@@ -1,7 +1,5 @@
 """``cluster up`` for a new user: it starts, stops, restarts, and reports errors clearly."""
 
-from __future__ import annotations
-
 import re
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Importing from a running Redis, in several runs, while it is still in use."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A file that is not what it should be gets a message that names the cause."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

@@ -1,7 +1,5 @@
 """A node warns of dangerous settings, and nothing undocumented changes it."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import ExitStack
 

@@ -3,8 +3,6 @@
 Rewrite it by ``pytest tests/impl/store/config/test_reference_docs.py --rewrite-figures``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import MISSING, fields, replace

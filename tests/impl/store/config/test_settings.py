@@ -1,7 +1,5 @@
 """Settings: their precedence, and a helpful one-line error for each invalid value."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Members of two versions in one cluster, while a command is added that the older one lacks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

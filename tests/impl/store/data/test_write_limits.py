@@ -1,7 +1,5 @@
 """Every write obeys ``max-value`` and ``maxmemory``. The cases come from the command table."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache
 from itertools import product

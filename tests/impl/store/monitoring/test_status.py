@@ -1,7 +1,5 @@
 """The status that each node reports about itself and its peers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Client libraries against real nodes: redis-py in RESP2 and RESP3, and ours during crashes."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

@@ -1,7 +1,5 @@
 """An error in serving one client ends only that client's connection."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from random import Random

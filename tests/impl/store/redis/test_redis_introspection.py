@@ -1,7 +1,5 @@
 """Connection setup and introspection commands get the same replies as from a real Redis."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from pathlib import Path

@@ -4,8 +4,6 @@ ioredis and node-redis take part if npm can install them. ``execution/test_retry
 imitates go-redis.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """A script that meets a limit ends, and changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Three real processes on loopback: third-party clients, crashes, and malformed input."""
 
-from __future__ import annotations
-
 import resource
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A node that is stopped gracefully answers every request that it has begun."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

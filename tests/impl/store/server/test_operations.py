@@ -1,7 +1,5 @@
 """Operating a cluster of real processes: membership changes, health reports, and TLS."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

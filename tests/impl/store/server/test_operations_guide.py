@@ -1,7 +1,5 @@
 """The commands of the operations guide run in order, and print the documented output."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import shutil

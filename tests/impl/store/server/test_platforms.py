@@ -1,7 +1,5 @@
 """Platform differences, simulated: macOS, Windows, and a Python that is too old."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os
@@ -46,7 +44,7 @@ def test_storage_calls_fsync_in_one_place() -> None:
 def run_module(prelude: str, module: str) -> subprocess.CompletedProcess[str]:
     program = f"import runpy, sys\n{prelude}\nrunpy.run_module('{module}', run_name='__main__')"
     command = [sys.executable, "-c", program]
-    return subprocess.run(command, cwd=ROOT, input="", capture_output=True, text=True)
+    return subprocess.run(command, cwd=ROOT, input="", capture_output=True, encoding="latin-1")
 
 
 def test_scripts_run_where_the_address_space_cannot_be_limited() -> None:

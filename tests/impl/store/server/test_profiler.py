@@ -1,7 +1,5 @@
 """``make profile-server`` lists every stage of a command with a non-zero time."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

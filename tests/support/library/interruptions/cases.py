@@ -3,8 +3,6 @@
 Most bugs show when the fault hits the asking member just after it has sent its request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from itertools import product
 from random import Random

@@ -1,7 +1,5 @@
 """A list of the calls that have run, in a ``Replicated`` and in a ``Replica``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Short programs. Each calls ``arm`` before the request that the fault is to interrupt."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

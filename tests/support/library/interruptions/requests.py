@@ -1,7 +1,5 @@
 """The requests of one program. Each ends, fails only for a reason, and has the effect it says."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial

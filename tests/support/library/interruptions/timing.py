@@ -4,8 +4,6 @@ An *instant* is a change of some member's log or commit index, or a write that t
 forwards. So at instant 0 the program has just sent its request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Every definition of every file of ``spec``, with its digest and the definitions that it uses."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass

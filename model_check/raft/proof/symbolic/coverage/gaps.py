@@ -1,7 +1,5 @@
 """Find the parts of the rules that the proof would miss. Any such gap leaves all events open."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Find edits of the code that a proof replaces by an assumption, by its recorded digests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

@@ -4,8 +4,6 @@ That code is part of what is proved, not the subject of the proof. It runs uncha
 for representatives: a loop over servers states something of one arbitrary server.
 """
 
-from __future__ import annotations
-
 import builtins
 from collections.abc import Callable
 from functools import partial

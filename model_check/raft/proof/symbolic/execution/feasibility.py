@@ -1,7 +1,5 @@
 """Ask z3 whether a branch is feasible. No proof trusts the answer: pruning is proved again."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import Any
 

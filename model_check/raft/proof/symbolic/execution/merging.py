@@ -4,8 +4,6 @@ Merging only saves time. Each wrapper checks the results that it merges, and oth
 function as it is. So a wrong return type cannot change what is proved.
 """
 
-from __future__ import annotations
-
 from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Symbolic records: the dataclasses of ``spec``, with fields that branch when they are read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields
 from types import FunctionType

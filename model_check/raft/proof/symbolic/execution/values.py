@@ -8,8 +8,6 @@ The classes have only the operators that the proof needs, and impersonate a conc
 only through ``subset``, which refuses every use that is not right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any

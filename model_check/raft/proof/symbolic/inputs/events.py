@@ -4,8 +4,6 @@ A receiver assumes of a message only what was proved when it was sent. ``message
 both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, get_args

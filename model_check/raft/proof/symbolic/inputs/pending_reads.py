@@ -4,8 +4,6 @@ Every property of reads applies to each request separately. So the executor trac
 request, and a set records only whether it contains that request and whether it is non-empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import fields, replace
 from itertools import count

@@ -5,8 +5,6 @@ and otherwise *unconstrained*: it has any value of its declared type. That is so
 step is proved to produce values of the declared types (``type_invariant``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
 from functools import cache

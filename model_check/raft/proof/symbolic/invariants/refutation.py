@@ -1,7 +1,5 @@
 """Advise the search that could refute an invariant that stays open. No verdict depends on it."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import partial

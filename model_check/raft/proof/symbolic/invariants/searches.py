@@ -3,8 +3,6 @@
 As in ``subset``, each result is exact, or nondeterministic with Python's among the choices.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import reduce
 from typing import Any

@@ -1,7 +1,5 @@
 """Compare the proof of a new or edited invariant with random walks, before it is reported."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

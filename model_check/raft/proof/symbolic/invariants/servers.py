@@ -4,8 +4,6 @@ Unlike the server that takes a step, several of these can stand side by side. Th
 are lazy, so an invariant branches only on what it reads.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

@@ -4,8 +4,6 @@ A helper rule runs only on the paths of its own proof (``notes["is about"]``). O
 and assume only what was proved of it.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Each function yields a name, a formula, and source text that locates a line that may violate it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

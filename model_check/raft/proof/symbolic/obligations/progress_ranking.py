@@ -6,8 +6,6 @@ Each exchange decreases a ranking function, a lexicographic pair of non-negative
 finitely many exchanges reach the goal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

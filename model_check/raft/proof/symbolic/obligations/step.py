@@ -6,8 +6,6 @@ rules must send only what the actions send. So each message satisfies its receiv
 The step's effects must also satisfy the properties of ``spec`` about effects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Classify the values that a rule operates on, and refuse those that are not understood."""
 
-from __future__ import annotations
-
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import FunctionType

@@ -1,7 +1,5 @@
 """The items of a tuple of unknown length, made from the item for a bound variable."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

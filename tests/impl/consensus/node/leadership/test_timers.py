@@ -1,7 +1,5 @@
 """Whole servers keep the time bounds that are proved, and the monitors notice if they do not."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from itertools import permutations

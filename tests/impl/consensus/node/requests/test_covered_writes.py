@@ -1,7 +1,5 @@
 """A forwarded write whose result its node must compute ends once a snapshot covers its entry."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

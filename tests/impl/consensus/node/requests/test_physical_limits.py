@@ -1,7 +1,5 @@
 """Requests take little longer than network and disks need; see ``benchmarks.store.latency``."""
 
-from __future__ import annotations
-
 import pytest
 
 from benchmarks.store.latency import HARDWARE, KINDS, Hardware, lock_hand_over, store_on

@@ -1,7 +1,5 @@
 """Concurrent client requests are batched into one request to the node."""
 
-from __future__ import annotations
-
 from functools import partial
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """After a refusal, no command that a connection has already sent takes effect."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

@@ -3,8 +3,6 @@
 ``test_repeated_writes.py`` has the clients that can be installed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The table of cached keys can be flushed, limited and inspected, as in Redis."""
 
-from __future__ import annotations
-
 import re
 from unittest.mock import Mock
 
