@@ -12,9 +12,18 @@ from benchmarks.store.profile_server import Member, main
 Member.now = staticmethod(lambda: 0.0)  # so the followers learn of a commit only in the next round
 main()
 """
+ON_A_BUSY_MACHINE = """
+from benchmarks.store.profile_server import main
+from impl.store.redis.network import connection
+connection.SLICE_S = -1  # so each connection yields after each reply
+main()
+"""
 
 
-@pytest.mark.parametrize("how", [AS_USUAL, ["-c", WITHOUT_PAUSES, "--rounds", "1"]])
+@pytest.mark.parametrize(
+    "how",
+    [AS_USUAL, ["-c", WITHOUT_PAUSES, "--rounds", "1"], ["-c", ON_A_BUSY_MACHINE, "--rounds", "5"]],
+)
 def test_profiler_attributes_time_to_each_stage_of_set_and_get(how: list[str]) -> None:
     command = [sys.executable, *how, "--clients", "3"]
     printed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
