@@ -113,10 +113,11 @@ def test_ordinary_scripts_share_an_interpreter(client, monkeypatch) -> None:
 
 def taking(kept: float, garbage: float) -> str:
     """Return statements that keep some megabytes, and then make some of garbage."""
+    # Lua compares strings whose hashes collide, which is quick only if they begin differently.
     return f"""
         local t, s = {{}}, ('x'):rep(4000)
-        for i = 1, 256 * {kept} do t[i] = s .. i end
-        for i = 1, 256 * {garbage} do local _ = s .. -i end """
+        for i = 1, 256 * {kept} do t[i] = i .. s .. i end
+        for i = 1, 256 * {garbage} do local _ = -i .. s .. i end """
 
 
 @pytest.mark.parametrize("command", ["INCR", "EXISTS"])
