@@ -191,6 +191,11 @@ class ClusterClock:
         """Send a time request."""
         self._send(peer, TimeRequest(sent_us=ceil(1000 * self._now())))
 
+    def on_entries_sent(self, peer: ServerId) -> None:
+        """Ask again if in doubt: a peer's time counts only once it has the leader's whole log."""
+        if self._checked_at == -inf:
+            self.ask(peer)
+
     def answer(self, to: ServerId, request: TimeRequest) -> None:
         """Respond to a time request."""
         if self._raft.leads and not self.is_checked():
