@@ -231,7 +231,9 @@ def test_a_long_reply_of_a_script_needs_no_thread(run_scenario) -> None:
 def test_a_failed_download_does_not_fail_a_compaction(run_scenario) -> None:
     async def scenario(_, node, *others):
         assert await node.ask("SET", "key", "value") == b"OK"
-        node.raft._fetching._fail(StorageError("the snapshot of n2 arrived damaged"))
+        error = StorageError("the snapshot of n2 arrived damaged")
+        node.raft._fetching._fail(error, node.raft.server.commit_index + 100)
+        assert node.raft.snapshot_failure
         assert b"snapshot_index" in await node.ask("RAFT", "COMPACT")
 
     run_scenario(scenario)

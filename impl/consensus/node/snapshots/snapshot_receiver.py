@@ -21,7 +21,7 @@ from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
 from spec._util.fast_replace import replace
 from spec.messages import InstallSnapshot
 from spec.recovery.identity import member_of
-from spec.state import Server, ServerId, Snapshot
+from spec.state import Index, Server, ServerId, Snapshot
 
 log = logging.getLogger("impl.node.fetching")
 
@@ -67,15 +67,24 @@ class SnapshotFetcher:
 
     def __post_init__(self) -> None:
         self._fetch: Fetch | None = None
-        self._failure, self._not_before = "", 0.0
+        self._failure = ""
+        self._failed_index = Index(0)
+        """The last entry that the failed download covers."""
+        self._not_before = 0.0
 
-    @property
-    def failure(self) -> str:
-        """Why the leader's snapshot cannot be stored, or the empty string."""
-        return self._failure if self.clock.now() < self._not_before + self.limits.refetch_s else ""
+    def failure(self, commit_index: Index) -> str:
+        """Return why a snapshot that this node needs cannot be stored, or the empty string.
 
-    def _fail(self, error: StorageError) -> None:
-        self._failure, self._not_before = str(error), self.clock.now() + self.limits.refetch_s
+        The need ends once the node has those entries, which another leader may send from its log.
+        """
+        is_needed = commit_index < self._failed_index
+        is_recent = self.clock.now() < self._not_before + self.limits.refetch_s
+        return self._failure if is_needed and is_recent else ""
+
+    def _fail(self, error: StorageError, index: Index) -> None:
+        self._failure = str(error)
+        self._failed_index = index
+        self._not_before = self.clock.now() + self.limits.refetch_s
 
     def on_install(self, source: ServerId, message: InstallSnapshot, server: Server) -> None:
         """Handle ``InstallSnapshot``: fetch the file first, unless the snapshot is obsolete."""
@@ -101,7 +110,7 @@ class SnapshotFetcher:
             size = Reference.of(snapshot.data).size
             receiver = self.receive(snapshot.data)
         except StorageError as error:
-            self._fail(error)
+            self._fail(error, snapshot.last_included_index)
             return
         now = self.clock.now()
         self._fetch = Fetch(
@@ -122,7 +131,7 @@ class SnapshotFetcher:
         try:
             fetch.receiver.write(piece.offset, piece.data)
         except StorageError as error:
-            self._fail(error)
+            self._fail(error, fetch.snapshot.last_included_index)
             self._abort()
             return
         self._adapt(fetch, piece)
@@ -183,13 +192,13 @@ class SnapshotFetcher:
             return
         self._fetch = None
         if is_intact:
-            self._failure = ""
             log.info("received a snapshot from n%d", member_of(fetch.source))
             message = replace(fetch.message, snapshot=fetch.snapshot)
             self.install(message.leader_id, message)
         else:
             sender = f"n{member_of(fetch.source)}"
-            self._fail(StorageError(f"the snapshot of {sender} arrived damaged or was not stored"))
+            error = StorageError(f"the snapshot of {sender} arrived damaged or was not stored")
+            self._fail(error, fetch.snapshot.last_included_index)
 
     def _abort(self) -> None:
         if self._fetch is not None:
